@@ -24,8 +24,8 @@ def get_metrics(host):
         return answer.read().decode()
 
 
-t.ACTS.update(silent_name_server=silent_name_server, get_metrics=get_metrics,
-              listen=lambda host, port: socket.create_server((host, port)).detach())
+t.AGENT_CALLS.update(silent_name_server=silent_name_server, get_metrics=get_metrics,
+                     listen=lambda host, port: socket.create_server((host, port)).detach())
 
 
 class Names:
@@ -62,7 +62,7 @@ def hold(node):
     agent = node.make_unlimited().agent()
     fd = agent.acquire(node.unlimited("held-" + node.name))
     token = agent.token_of(fd)
-    return lambda: c.held(agent, fd) == token
+    return lambda: c.token_or_errno(agent, fd) == token
 
 
 def voters_follow_their_names():
@@ -79,13 +79,13 @@ def voters_follow_their_names():
     first, second = cluster.others(leader, learner)
 
     first.move("10.77.0.51")
-    first.says("this machine does not have that address")
+    first.wait_for_log("this machine does not have that address")
     names.set(first.name, first.address())
     t.ok(listens_on(first, first.address()), "a follower moves its ports if the name changes after the address")
     t.ok(t.comes_true(first.serves, 60), "the follower serves at its new address")
 
     names.set(leader.name, "10.77.0.52")
-    leader.says("this machine does not have that address")
+    leader.wait_for_log("this machine does not have that address")
     t.ok(listens_on(leader, leader.address()), "the ports stay while the machine lacks the name's new address")
     leader.move("10.77.0.52")
     t.ok(listens_on(leader, leader.address()), "the leader moves its ports if the name changes before the address")
@@ -94,13 +94,13 @@ def voters_follow_their_names():
     names.set(second.name, second.address(), "10.77.0.53")
     second.move("10.77.0.53")
     t.ok(listens_on(second, second.address()), "the ports move although the name still has the old address too")
-    t.ok("lockfs_" in learner.eye().get_metrics(second.address()), "metrics are served at the new address")
+    t.ok("lockfs_" in learner.shared_agent().get_metrics(second.address()), "metrics are served at the new address")
     t.ok(all(t.comes_true(node.serves, 60) for node in cluster), "all nodes serve after all voters have moved")
     t.ok(all(holds() for holds in holders), "no node has lost its lock")
 
 
 def reloads_and_bad_resolvers():
-    node = s.Lone(*by_name("moving"), "--drain-timeout", "1")
+    node = s.SingleNode(*by_name("moving"), "--drain-timeout", "1")
     names = Names(node)
     names.set("moving", "192.0.2.1", "127.0.0.2")
     holds = hold(node.start())
@@ -109,7 +109,7 @@ def reloads_and_bad_resolvers():
     stranger = node.agent()
     taken = stranger.listen("127.0.0.3", c.PORT)
     names.set("moving", "127.0.0.3")
-    node.says("Address already in use; still trying")
+    node.wait_for_log("Address already in use; still trying")
     stranger.close(taken)
     t.ok(listens_on(node, "127.0.0.3"), "a port moves once it is free, and the supervisor gives the old one up")
 
@@ -117,7 +117,7 @@ def reloads_and_bad_resolvers():
     t.ok(s.reload(node) == 0 and holds(), "a reload keeps the lock while the name points to another machine")
     names.set("moving")
     t.ok(s.crash(node) and holds(), "a new worker keeps the lock while the name is unknown")
-    t.ok(node.says("cannot look up moving"), "the daemon reports that its name is unknown")
+    t.ok(node.wait_for_log("cannot look up moving"), "the daemon reports that its name is unknown")
     t.fails("EADDRINUSE", "listening on the last address of an unknown name", stranger.listen, "127.0.0.3", c.PORT)
     names.set("moving", "::1")
     t.ok(listens_on(node, "[::1]"), "the ports follow a name that comes back, also to IPv6")
@@ -149,7 +149,7 @@ def names_without_quorum():
         t.same(list(node.members()), names, "%s lists all names without a quorum" % node.name)
         t.same((node.state()["node"], node.state().get("unnamed")), (node.name, None),
                "%s knows its own name without a quorum" % node.name)
-        t.ok(t.comes_true(lambda: "node node2 (10.77.0.2:7101) cannot be reached" in node.said(before)),
+        t.ok(t.comes_true(lambda: "node node2 (10.77.0.2:7101) cannot be reached" in node.log_since(before)),
              "%s logs the name of a node that it cannot reach" % node.name)
     t.ok("there is no quorum" in one.member("remove", two.name)[1], "a removal by name fails for lack of a quorum")
     t.same(one.member("move", "node9", "10.77.0.9:7101")[0], 66, "an unknown name is still refused")

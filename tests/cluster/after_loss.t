@@ -40,7 +40,7 @@ def _sql(path, *statements):
         return None
 
 
-t.ACTS.update(lock_byte=_lock_byte, with_library=_with_library, sql=_sql)
+t.AGENT_CALLS.update(lock_byte=_lock_byte, with_library=_with_library, sql=_sql)
 WAYS = (("flock", lambda agent, fd, how: agent.flock(fd, how)),
         ("fcntl", lambda agent, fd, how: agent.lock_byte(fd, 0, how)))
 

@@ -14,7 +14,7 @@ LIMIT_BACKUPS = 16
 
 def backup(node, path):
     """Runs `lockfs backup`. Returns None, or its error message."""
-    return node.eye().run_program([LOCKFS, "backup", "--mount", node.mount, path])
+    return node.shared_agent().run_program([LOCKFS, "backup", "--mount", node.mount, path])
 
 
 def read(path):
@@ -29,8 +29,8 @@ def locks_of(path):
 def test_backup(cluster, directory):
     one, two, three = cluster
     path = os.path.join(directory, "backup")
-    one.eye().mkdir(one.path("db"))
-    one.eye().mkdir(one.path("db", "shard 1"))
+    one.shared_agent().mkdir(one.path("db"))
+    one.shared_agent().mkdir(one.path("db", "shard 1"))
     one.put("3\n", "db", ".limit")
     holder = two.agent()
     number = holder.token_of(holder.acquire(two.path("db", "held")))
@@ -66,9 +66,9 @@ def rest_of(agent, fd):
 
 def frozen_copies(node):
     """The worker's children, except the fencer, and the announcer, which a late FORGET of the kernel can start (rule C32)."""
-    children = node.eye().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
-    return [pid for pid in children if t.outcome(node.eye().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"
-            and t.outcome(node.eye().cat, "/proc/%s/cmdline" % pid) != "lockfsd: fencer\0"]
+    children = node.shared_agent().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
+    return [pid for pid in children if t.outcome(node.shared_agent().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"
+            and t.outcome(node.shared_agent().cat, "/proc/%s/cmdline" % pid) != "lockfsd: fencer\0"]
 
 
 def test_one_moment(cluster):
@@ -76,12 +76,12 @@ def test_one_moment(cluster):
     reader, path = node.agent(), node.path(".lockfs", "backup")
     begun = []
     for letter in "AB":
-        other.eye().put(other.path("files", "new"), letter * 100000, t.PLAIN)
-        other.eye().rename(other.path("files", "new"), other.path("files", "state"))
-        node.eye().mkdir(node.path("with" + letter))
+        other.shared_agent().put(other.path("files", "new"), letter * 100000, t.PLAIN)
+        other.shared_agent().rename(other.path("files", "new"), other.path("files", "state"))
+        node.shared_agent().mkdir(node.path("with" + letter))
         fd = reader.open(path, os.O_RDONLY)
         begun.append((fd, reader.read(fd, 30000), node.cat(".lockfs", "backup")))
-    node.eye().unlink(node.path("files", "state"))
+    node.shared_agent().unlink(node.path("files", "state"))
     for letter, (fd, head, whole) in zip("AB", begun):
         lines = (head + rest_of(reader, fd)).decode().splitlines()
         t.ok(lines[2:-1] == whole.splitlines()[2:-1] and whole.count(letter) > 100000,
@@ -103,11 +103,11 @@ def test_up_to_date(directory):
     cluster = c.Cluster("--election-ms", "2000", "--ttl", "60", "--op-timeout", "60", count=4, slow=True).start()
     leader = cluster.leader()
     spare, = (node for node in cluster if node.name not in leader.voters())
-    path, fd = directory + "/latest", leader.eye().plain(leader.path("files", "state"))
+    path, fd = directory + "/latest", leader.shared_agent().plain(leader.path("files", "state"))
     cluster.set_round_trip(200)
     for _ in range(5):
         spare.ls()
-    leader.eye().write(fd, b"latest")
+    leader.shared_agent().write(fd, b"latest")
     t.ok(backup(spare, path) is None and "data latest" in read(path), "a backup has a write that has just ended")
 
 

@@ -96,7 +96,7 @@ def settings(cluster):
     t.same([node.cat("folder", ".release") for node in cluster], ["never\n"] * 3, ".release is the same everywhere")
     three.put("0", "pool", ".delay")
     agents = [node.agent() for node in cluster]
-    got = [c.tries(agent, node.path("pool", "x%d" % node.number))
+    got = [c.try_acquire(agent, node.path("pool", "x%d" % node.number))
            for agent, node in zip(agents, cluster)]
     t.same([isinstance(one_of, int) for one_of in got], [True, True, False],
            "a semaphore of two admits two of three nodes")
@@ -108,7 +108,7 @@ def settings(cluster):
         agent.kill()
     t.ok(t.comes_true(lambda: three.cat("pool", "holders") == ""),
          "the semaphore is empty after its holders are killed")
-    two.eye().rmdir(two.path("pool"))
+    two.shared_agent().rmdir(two.path("pool"))
     t.same(["pool" in node.ls() for node in cluster], [False] * 3, "a removed lock is gone on all nodes")
     t.fails("ENOENT", "reading .limit of a removed lock", one.cat, "pool", ".limit")
 

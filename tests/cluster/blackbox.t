@@ -154,8 +154,8 @@ class Rounds:
         plan = self.prepare("idle", 0, steady=True, idle=True)
         victim = self.fleet.members[-1]
         for machine in self.fleet.members:
-            machine.node.eye().take_and_keep(machine.number, {machine.number: machine.node.mount}, plan,
-                                             machine is victim)
+            machine.node.shared_agent().take_and_keep(machine.number, {machine.number: machine.node.mount}, plan,
+                                                      machine is victim)
         # Each election restarts the count, so the lockfile that must expire gets a short time.
         self.shell("echo %d >|.ttl" % TTL_S)
         victim.lose_power()

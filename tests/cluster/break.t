@@ -76,7 +76,7 @@ def rebooted(cluster, one, two, learner):
     t.same((result.returncode, one.cat("long", "holders")), (0, ""),
            "root on a voter frees the lock by --dead, without a delay")
     for node in (one, two, learner):
-        t.ok(node.says("on node2 declared node2 dead, which ended the claim " + token),
+        t.ok(node.wait_for_log("on node2 declared node2 dead, which ended the claim " + token),
              "the log of %s says who declared which machine dead" % node.name)
     t.ok('"declared_dead"' in one.cat(".lockfs", "events"), "`events` has the declaration")
 
@@ -87,7 +87,7 @@ def living(one, two):
     t.same(sh(one.agent(), "lockfs break --dead " + one.path("living")).returncode, 0,
            "--dead of a machine that answers succeeds")
     t.ok(holder.is_killed(), "the holder on a machine that answers is killed")
-    t.ok("declared" not in one.said(before), "a machine that answers is not declared dead")
+    t.ok("declared" not in one.log_since(before), "a machine that answers is not declared dead")
 
 
 def wrongly_declared(cluster, one, two):

@@ -25,7 +25,7 @@ def _ask_driver(method, path, body):
     return json.load(connection.getresponse())["value"]
 
 
-t.ACTS.update(ask_driver=_ask_driver)
+t.AGENT_CALLS.update(ask_driver=_ask_driver)
 
 
 def is_installed():
@@ -61,7 +61,7 @@ class Browser:
         self.session = "/" + self._ask("", capabilities={"alwaysMatch": {
             "goog:chromeOptions": {"args": [*FLAGS, "--user-data-dir=" + home + "/profile"]},
             "goog:loggingPrefs": {"browser": "ALL"}}})["sessionId"]
-        self.look(1280, 900)
+        self.set_viewport(1280, 900)
 
     def _ask(self, path, **body):
         value = self.agent.ask_driver("POST", "/session" + self.session + path, body)
@@ -78,7 +78,7 @@ class Browser:
     def open(self, address):
         self._ask("/url", url=address)
 
-    def look(self, width, height, scheme="light"):
+    def set_viewport(self, width, height, scheme="light"):
         self.devtools("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
@@ -103,7 +103,7 @@ class Browser:
         actions = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self._ask("/actions", actions=[{"type": "key", "id": "keyboard", "actions": actions}])
 
-    def complaints(self):
+    def console_errors(self):
         """The errors in the console since the last call."""
         return [entry["message"] for entry in self._ask("/se/log", type="browser") if entry["level"] == "SEVERE"]
 

@@ -77,7 +77,7 @@ def _take_all(kinds, paths):
         return list(pool.map(_take, kinds, paths))
 
 
-t.ACTS.update(watch=_watch, take_all=_take_all)
+t.AGENT_CALLS.update(watch=_watch, take_all=_take_all)
 
 
 # ---- the scenario
@@ -116,7 +116,7 @@ class BusyNode:
         for kind in kinds:
             name = "%s%d" % (kind, next(self._numbers))
             folder, output = name if kind == "excl" else "files/" + name, "%s.%s" % (self.node.data, name)
-            self.other.eye().mkdir(self.other.path(folder))
+            self.other.shared_agent().mkdir(self.other.path(folder))
             self.node.init.spawn(["setsid", t.helper("holders"), kind, self.node.path(folder) if locks else "/",
                                   str(count), str(locks)], output, {})
             started.append((kind, folder, output))

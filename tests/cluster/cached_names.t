@@ -36,10 +36,10 @@ def _cached_then(path, call, *args):
             os.close(fd)
         return isinstance(fd, int)
     cached = t.comes_true(is_cached, 10)
-    return cached, t.outcome(t.ACTS.get(call) or getattr(os, call), *args)
+    return cached, t.outcome(t.AGENT_CALLS.get(call) or getattr(os, call), *args)
 
 
-t.ACTS.update(cycle=_cycle, cached_then=_cached_then)
+t.AGENT_CALLS.update(cycle=_cycle, cached_then=_cached_then)
 
 
 def check(agent, name, wanted, path, call, *args):

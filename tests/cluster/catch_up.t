@@ -99,7 +99,7 @@ def quiet(cluster, dead, node):
     worker.kill()
 
 
-t.ACTS.update(churn=churn, churn_until=churn_until, write_often=write_often)
+t.AGENT_CALLS.update(churn=churn, churn_until=churn_until, write_often=write_often)
 
 
 def make_state(one, rng):
@@ -107,7 +107,7 @@ def make_state(one, rng):
     state = {}
     for i in range(LOCKS):
         name = "lock-%03d" % i
-        one.eye().mkdir(one.path(name))
+        one.shared_agent().mkdir(one.path(name))
         if rng.random() < 0.3:
             state[name] = rng.randrange(2, 100)
             one.put(str(state[name]), name, ".limit")
@@ -135,13 +135,13 @@ def long_absence():
                                                str(LOG_BYTES))).start()
     one = cluster.nodes[0]
     for name in ("busy", "kept", "gone"):
-        one.eye().mkdir(one.path(name))
+        one.shared_agent().mkdir(one.path(name))
         one.put("unlimited", name, ".limit")
     dead = cluster.followers()[0]
     alive = cluster.others(dead)
     dead.kill()
     state = make_state(alive[0], rng)
-    alive[0].eye().rmdir(alive[0].path("gone"))
+    alive[0].shared_agent().rmdir(alive[0].path("gone"))
     keepers = [node.agent() for node in alive]
     fds = [keeper.acquire(node.path("kept", "of-%d" % node.number))
            for keeper, node in zip(keepers, alive)]
@@ -156,7 +156,7 @@ def long_absence():
     cluster.wait_ready(dead)
     t.ok(snapshot_index(dead) > behind, "the restarted follower catches up by a snapshot")
     t.ok("gone" not in dead.ls(), "the restarted follower does not list a lock that was removed meanwhile")
-    t.same(c.tries(dead.eye(), dead.path("kept", "of-%d" % alive[0].number)), "EEXIST",
+    t.same(c.try_acquire(dead.shared_agent(), dead.path("kept", "of-%d" % alive[0].number)), "EEXIST",
            "the restarted follower refuses a lock that was claimed meanwhile")
     mine = dead.agent()
     fd = mine.acquire(dead.path("kept", "mine"))
@@ -172,7 +172,7 @@ def long_absence():
     t.same(limits, state, "all nodes show the limit of every lock")
     t.same(sorted(file for _, _, file in rows),
            sorted(["mine"] + ["of-%d" % node.number for node in alive]), "all nodes show the holders")
-    t.same([c.held(keeper, fd) for keeper, fd in zip(keepers, fds)], numbers,
+    t.same([c.token_or_errno(keeper, fd) for keeper, fd in zip(keepers, fds)], numbers,
            "nobody has lost a lock meanwhile")
     indexes = [int(node.state()["applied_index"]) for node in cluster]
     t.ok(t.comes_true(lambda: int(dead.state()["applied_index"]) >= max(indexes)),
@@ -198,7 +198,7 @@ def write_bytes(path):
     os.close(fd)
 
 
-t.ACTS.update(write_bytes=write_bytes)
+t.AGENT_CALLS.update(write_bytes=write_bytes)
 
 
 def reserve():

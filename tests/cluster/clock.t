@@ -34,7 +34,7 @@ def environment(number):
 
 def seen_shift(node):
     """How far ahead the daemon's clock is, by what it shows as a claim's mtime."""
-    return node.eye().stat(node.unlimited("kept-%d" % node.number)).st_mtime - time.time()
+    return node.shared_agent().stat(node.unlimited("kept-%d" % node.number)).st_mtime - time.time()
 
 
 def boottime_ahead(node):
@@ -59,13 +59,13 @@ def leaps(cluster, rng):
         end, done = time.monotonic() + c.TTL_S, 0
         while time.monotonic() < end:
             node = cluster.nodes[0]
-            fd = c.tries(worker, node.unlimited("busy"))
+            fd = c.try_acquire(worker, node.unlimited("busy"))
             if not isinstance(fd, int):
                 break
             worker.close(fd)
             done += 1
         t.ok(time.monotonic() >= end, "for a TTL, every claim is granted: %d" % done)
-        t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
+        t.same([c.token_or_errno(agent, fd) for agent, fd in zip(agents, fds)], numbers,
                "no claim is lost when the wall clocks leap")
     victim = cluster.followers()[0]
     set_clock(victim.number, HOUR)
@@ -92,7 +92,7 @@ def slewed(cluster):
     fd = a.acquire(victim.unlimited("slewed"))
     number = a.token_of(fd)
     time.sleep(c.TTL_S)
-    t.same(c.held(a, fd), number, "a claim is renewed while clocks are slewed")
+    t.same(c.token_or_errno(a, fd), number, "a claim is renewed while clocks are slewed")
     ahead_s = boottime_ahead(victim)
     t.ok(ahead_s < -0.1, "the clock of node %d is slow: %.3f s" % (victim.number, ahead_s))
     cluster.isolate(victim)
@@ -125,7 +125,7 @@ def one_clock_ahead(number):
 
 def backup_by_wrong_clock(node):
     t.wait_until(lambda: node.state()["date"] == "wrong")
-    backup = node.eye().code_and_output([t.BUILD + "/lockfs", "backup", "--mount", node.mount, "-"])[1]
+    backup = node.shared_agent().code_and_output([t.BUILD + "/lockfs", "backup", "--mount", node.mount, "-"])[1]
     date_s = int(re.search(r"^time (\d+)", backup, re.M)[1]) / 1000
     t.ok(abs(date_s - time.time()) < DAY_S, "a backup has the cluster's date, whatever the clock of its node")
 
@@ -141,7 +141,7 @@ def job_before_dates(cluster, leader, learner):
     cluster.start(learner)
     script = ("mount --bind {0}/files {1} && umount -l {0} && TZ={3} {2}/lockfs run --once-per day {1}/job true"
               .format(learner.mount, part, t.BUILD, t.zone_at_noon()))
-    t.same(tuple(learner.eye().code_and_output(["unshare", "--mount", "sh", "-c", script])), (0, ""),
+    t.same(tuple(learner.shared_agent().code_and_output(["unshare", "--mount", "sh", "-c", script])), (0, ""),
            "a job waits until its node knows the date, also where `.lockfs` is not mounted")
     cluster.heal()
 

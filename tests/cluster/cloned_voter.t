@@ -21,9 +21,9 @@ def beside_the_original():
     v.revert(of_learner, v.snapshot(learner))
     v.copy_files(v.snapshot(voter), backup)
     of_voter.spawn()
-    of_learner.spawn("--join", voter.invite("add", "--learner"))
-    with backup.without_f():
-        code, said = backup.refused(timeout_s=60)
+    of_learner.spawn("--join", voter.new_join_token("add", "--learner"))
+    with backup.in_background():
+        code, said = backup.start_refused(timeout_s=60)
     t.same((code, "still running on another machine" in said), (t.EXIT_REMOVED, True),
            "a backup of a running voter is refused before it goes to the background")
     t.same(of_voter.wait(), t.EXIT_REMOVED, "a clone of a running voter's machine gives way")
@@ -38,12 +38,12 @@ def of_a_sole_voter():
     voter, spare, clone = cluster
     image = v.snapshot(voter)
     v.copy_files(image, clone)
-    t.same(clone.refused(timeout_s=60)[0], t.EXIT_REMOVED, "a spare refuses the copy of a voter that it hears")
+    t.same(clone.start_refused(timeout_s=60)[0], t.EXIT_REMOVED, "a spare refuses the copy of a voter that it hears")
     v.revert(clone, image)
     clone.spawn()
-    clone.says("still connected from another machine")
+    clone.wait_for_log("still connected from another machine")
     cluster.isolate(clone)
-    t.ok(not t.comes_true(lambda: s.starts(clone), 5), "a refused clone of the only voter does not serve when the spare falls silent")
+    t.ok(not t.comes_true(lambda: s.worker_starts(clone), 5), "a refused clone of the only voter does not serve when the spare falls silent")
     cluster.heal()
     t.same(clone.wait(), t.EXIT_REMOVED, "a clone of the only voter gives way")
     t.ok(v.serves(voter) and v.serves(spare), "the only voter outlasts its clones")
@@ -57,7 +57,7 @@ def behind_one_broken_link():
     job, before = f.Job(original, "job"), v.member_id(original)
     v.copy_files(v.snapshot(original), clone)
     cluster.isolate(clone)
-    cluster.mend(clone, deaf)
+    cluster.heal_link(clone, deaf)
     cluster.cut(original, deaf)
     clone.spawn()
     t.wait_until(lambda: original.name in deaf.member("join-tokens")[1] or v.member_id(clone) != before, 60)
@@ -80,7 +80,7 @@ def moved():
     t.ok(v.member_id(new) > v.member_id(old), "a moved voter has a new id")
     t.same(first.members()[new.name][3], new.address() + ":7222", "a moved voter keeps its port")
     t.same(v.lockfs(new, "unlock", new.path("by-hand"))[0], 0, "a moved voter keeps its manual locks")
-    t.same(old.refused()[0], t.EXIT_REMOVED, "the old machine stops when it is switched on again")
+    t.same(old.start_refused()[0], t.EXIT_REMOVED, "the old machine stops when it is switched on again")
 
     job = f.Job(new, "job.lock", f.LOCKFILE)
     f.wait_until_saved(job)
@@ -90,10 +90,10 @@ def moved():
     new.unmount()
     new.spawn()
     t.ok(v.serves(new), "a voter whose log is gone replaces itself")
-    t.wait_until(lambda: isinstance(c.tries(first.eye(), first.path("job.lock")), int), 90)
+    t.wait_until(lambda: isinstance(c.try_acquire(first.shared_agent(), first.path("job.lock")), int), 90)
     t.ok(job.state() != "runs", "the holder of a lockfile of the old id does not work once the lockfile has ended")
-    t.ok(f.become("ended", job), "the holder of a lockfile of the old id is killed")
-    first.eye().unlink(first.path("job.lock"))
+    t.ok(f.reach_state("ended", job), "the holder of a lockfile of the old id is killed")
+    first.shared_agent().unlink(first.path("job.lock"))
 
 
 def with_a_stale_voter():
@@ -110,7 +110,7 @@ def with_a_stale_voter():
     away.start()
     copied.start()
     t.ok(v.retires(copied, "copied"), "a copy that finds no quorum waits as retired")
-    t.same([c.tries(node.eye(), node.path("x")) for node in (away, copied)], ["ETIMEDOUT", "ENONET"],
+    t.same([c.try_acquire(node.shared_agent(), node.path("x")) for node in (away, copied)], ["ETIMEDOUT", "ENONET"],
            "a copy helps nobody to a quorum, and refuses locks")
     informed.start()
     t.ok(v.serves(copied) and c.token_at(copied) > last, "the copy rejoins when a quorum returns, and tokens grow")
@@ -145,7 +145,7 @@ def reloaded():
     os.utime(node.data + "/identity")
     t.same(s.reload(node), 0, "a directory that has come to look like a copy can be reloaded")
     s.crash(node)
-    t.ok(v.serves(node) and f.become("runs", job) and v.member_id(node) == before,
+    t.ok(v.serves(node) and f.reach_state("runs", job) and v.member_id(node) == before,
          "neither that reload nor a crash of the worker costs the node its id or a lock")
 
 

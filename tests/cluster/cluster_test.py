@@ -67,13 +67,13 @@ class Init(t.Agent):
         ahead_s = _ahead_s()
         self.pid = os.fork()
         if self.pid == 0:
-            _live(theirs, write_end, name, ahead_s)
+            _run_init(theirs, write_end, name, ahead_s)
         theirs.close()
         os.close(write_end)
-        self._become(mine, None)
+        self._attach(mine, None)
         t.forget_agent(self)  # an init must outlive its daemons
         with os.fdopen(read_end) as file:
-            self.pid_here = int(file.read())
+            self.outer_pid = int(file.read())
         self.getpid()
 
     def run(self, *argv):
@@ -82,11 +82,11 @@ class Init(t.Agent):
             raise RuntimeError("%s: %s" % (" ".join(argv), error))
 
 
-def _live(sock, write_end, name, ahead_s):
+def _run_init(sock, write_end, name, ahead_s):
     """Makes the namespaces and forks their process 1, which serves as an agent. The parent waits for it."""
     try:
-        t.check(_libc.prctl(t.PR_SET_PDEATHSIG, signal.SIGKILL))
-        t.check(_libc.unshare(t.CLONE_NEWNS | CLONE_NEWUTS | t.CLONE_NEWPID | CLONE_NEWNET))
+        t.check_libc(_libc.prctl(t.PR_SET_PDEATHSIG, signal.SIGKILL))
+        t.check_libc(_libc.unshare(t.CLONE_NEWNS | CLONE_NEWUTS | t.CLONE_NEWPID | CLONE_NEWNET))
         t.enter_uptime(ahead_s)
         inner = os.fork()
         if inner != 0:
@@ -133,8 +133,8 @@ def _flush_connection_tracking():
         return struct.unpack_from("=i", sock.recv(4096), 16)[0]
 
 
-t.ACTS.update(spawn=_spawn, poll_child=_poll_child, run_program=_run_program,
-              code_and_output=t.code_and_output, flush_connection_tracking=_flush_connection_tracking)
+t.AGENT_CALLS.update(spawn=_spawn, poll_child=_poll_child, run_program=_run_program,
+                     code_and_output=t.code_and_output, flush_connection_tracking=_flush_connection_tracking)
 
 
 class Process:
@@ -144,7 +144,7 @@ class Process:
         self.init = init
         self.program = argv[0]
         self.number = init.spawn(argv, log_path, environment)
-        self.pid = t.pid_here(init.pid_here, self.number)
+        self.pid = t.outer_pid(init.outer_pid, self.number)
         self.returncode = None
         self.terminated = False
 
@@ -184,39 +184,39 @@ class ClusterNode(t.Node):
         self.cluster = cluster
         self.number = number
         self.stopped = False
-        self.begun = False
+        self.has_started = False
         self.host = slow_network.address(number)
         self.name = "node%d" % number
         self.init = Init(self.name)
         self.program = t.LOCKFSD
         self.foreground = ["-f"]
-        self._eye = None
+        self._shared_agent = None
 
     # programs here
 
     def agent(self):
         return self.init.child()
 
-    def eye(self):
+    def shared_agent(self):
         """A shared agent for short calls. If it hangs in a call or has ended, a new one replaces it."""
-        if self._eye is None or self._eye.busy or not self._eye.lives or self._eye.is_dead():
-            self._eye = self.agent()
-        return self._eye
+        if self._shared_agent is None or self._shared_agent.busy or not self._shared_agent.is_alive or self._shared_agent.is_dead():
+            self._shared_agent = self.agent()
+        return self._shared_agent
 
     def cat(self, *names):
-        return self.eye().cat(self.path(*names))
+        return self.shared_agent().cat(self.path(*names))
 
     def put(self, text, *names):
-        return self.eye().put(self.path(*names), text)
+        return self.shared_agent().put(self.path(*names), text)
 
     def ls(self, *names):
-        return sorted(self.eye().listdir(self.path(*names)))
+        return sorted(self.shared_agent().listdir(self.path(*names)))
 
     def rows(self, *names):
         return [t.Row(line) for line in self.cat(*names).splitlines()]
 
     def make_unlimited(self):
-        self.eye().make_unlimited(self.unlimited())
+        self.shared_agent().make_unlimited(self.unlimited())
         return self
 
     def state(self):
@@ -225,7 +225,7 @@ class ClusterNode(t.Node):
         return dict(line.split(None, 1) for line in lines if " " in line)
 
     def member(self, *words):
-        return tuple(self.eye().code_and_output(self.member_argv(*words)))
+        return tuple(self.shared_agent().code_and_output(self.member_argv(*words)))
 
     def members(self):
         """`.lockfs/members` as a dictionary from each name to the other columns."""
@@ -255,7 +255,7 @@ class ClusterNode(t.Node):
                 "--drain-timeout", "3", *options, self.mount]
 
     @contextlib.contextmanager
-    def without_f(self):
+    def in_background(self):
         """Starts daemons without -f. `process` then ends when the daemon has gone to the background."""
         self.foreground = []
         yield
@@ -266,17 +266,17 @@ class ClusterNode(t.Node):
         Starts the daemon. Without options, the first start makes a new member, and later ones pass
         none.
         """
-        if not options and not self.begun:
+        if not options and not self.has_started:
             options = (*self.first_options(), *self.options)
             if t.is_old() and self.number == 1:
                 t.make_old(self.argv(*options))
-        self.begun = True
+        self.has_started = True
         self.process = Process(self.init, self.argv(*options, *self.cluster.always), self.log_path,
                                self.environment)
 
     def is_up(self):
         # A program of the node would wait for a daemon that does not answer.
-        with open("/proc/%d/mountinfo" % self.init.pid_here) as file:
+        with open("/proc/%d/mountinfo" % self.init.outer_pid) as file:
             found = [line.partition(" - ") for line in file if line.split()[4] == self.mount]
         return bool(found) and found[-1][2].startswith("fuse.lockfs")
 
@@ -289,18 +289,18 @@ class ClusterNode(t.Node):
         while self.is_up():
             self.init.run("umount", "-l", self.mount)
 
-    def said(self, since=0):
+    def log_since(self, since=0):
         """The log from that length on."""
         return self.log()[since:]
 
-    def is_answered(self, word):
+    def answer_prompt_with(self, word):
         """From now on the daemon finds this word on its standard input."""
         self.program = self.data + ".answers"
         with open(self.program, "w") as file:
             file.write('#!/bin/sh\nexec "%s" "$@" <<END\n%s\nEND\n' % (t.LOCKFSD, word))
         os.chmod(self.program, 0o700)
 
-    def refused(self, *options, timeout_s=30):
+    def start_refused(self, *options, timeout_s=30):
         """Starts a daemon that should refuse to start. Returns its exit code and its output."""
         before = len(self.log())
         self.unmount()
@@ -308,23 +308,23 @@ class ClusterNode(t.Node):
         code = self.wait(timeout_s)
         if code is None:
             self.kill()
-        said = self.said(before).strip()
-        t.note("lockfsd said: " + said)
-        return code, said
+        output = self.log_since(before).strip()
+        t.note("lockfsd said: " + output)
+        return code, output
 
-    def server(self):
+    def worker(self):
         """The pid of the present or last worker, in the node's pid namespace."""
-        return int(t.cat("/proc/%d/root%s/lock" % (self.init.pid_here, self.data)))
+        return int(t.cat("/proc/%d/root%s/lock" % (self.init.outer_pid, self.data)))
 
     def worker_pid(self):
-        return self.process.pid if self.alone else t.pid_here(self.process.pid, self.server())
+        return self.process.pid if self.alone else t.outer_pid(self.process.pid, self.worker())
 
-    def stop_clock(self):
-        """Stops the supervisor and the worker by SIGSTOP, until go_on()."""
+    def freeze(self):
+        """Stops the supervisor and the worker by SIGSTOP, until thaw()."""
         self.stopped = True
         self.pause()
 
-    def go_on(self):
+    def thaw(self):
         self.stopped = False
         self.resume()
 
@@ -340,25 +340,25 @@ class ClusterNode(t.Node):
     def boot(self):
         """The machine that died is back, with its disk. Its daemon is not started yet."""
         self.init = Init(self.name)
-        self._eye = None
+        self._shared_agent = None
         # The kernel takes its time to remove the old wire.
         self.cluster.switch.run_program(["ip", "link", "delete", "port%d" % self.number])
         self.cluster._connect(self)
 
-    def lives(self):
+    def is_alive(self):
         return self.process is not None and self.process.poll() is None
 
-    def answers(self):
-        return self.lives() and not self.stopped
+    def is_responsive(self):
+        return self.is_alive() and not self.stopped
 
     def serves(self):
         """Whether a lock can be taken here, and the cluster knows the node's name."""
         name = self.path("serves-%d" % self.number)
-        fd = t.outcome(self.eye().flock_file, name, t.EXCLUSIVE | t.NONBLOCK)
+        fd = t.outcome(self.shared_agent().flock_file, name, t.EXCLUSIVE | t.NONBLOCK)
         if isinstance(fd, int):
             # After a mere close, other nodes may still list the claim (rule B6).
-            t.outcome(self.eye().flock, fd, t.UNLOCK)
-            self.eye().close(fd)
+            t.outcome(self.shared_agent().flock, fd, t.UNLOCK)
+            self.shared_agent().close(fd)
         return isinstance(fd, int) and self.state()["node"] == self.name
 
 
@@ -377,7 +377,7 @@ class Nat:
         self.number = number
         self.init = Init("nat")
         cluster._connect(self)
-        slow_network.make_bridge(slow_network.namespace_of(self.init.pid_here))
+        slow_network.make_bridge(slow_network.namespace_of(self.init.outer_pid))
         self.init.run("ip", "address", "add", "192.168.0.254/24", "dev", "bridge")
         error = self.init.run_program(["nft", "-f", "-"], self.RULES)
         if error:
@@ -385,8 +385,8 @@ class Nat:
         self.init.run("sh", "-ec", "cd /proc/sys/net; echo 1 >ipv4/ip_forward; echo 0 >netfilter/nf_conntrack_tcp_loose")
         for node in nodes:
             port = "port%d" % node.number
-            subprocess.run(["nsenter", "--net=/proc/%d/ns/net" % cluster.switch.pid_here,
-                            "ip", "link", "set", port, "netns", str(self.init.pid_here)], check=True)
+            subprocess.run(["nsenter", "--net=/proc/%d/ns/net" % cluster.switch.outer_pid,
+                            "ip", "link", "set", port, "netns", str(self.init.outer_pid)], check=True)
             self.init.run("ip", "link", "set", port, "master", "bridge", "up")
             node.move("192.168.0.%d" % node.number)
             node.init.run("ip", "route", "add", "default", "via", "192.168.0.254")
@@ -412,7 +412,7 @@ class Cluster:
         self.count = count
         self._cuts = {}
         self.switch = Init("switch")
-        switch = slow_network.namespace_of(self.switch.pid_here)
+        switch = slow_network.namespace_of(self.switch.outer_pid)
         slow_network.make_bridge(switch)
         self.nodes = [ClusterNode(self, i + 1, options,
                                   environment=environment(i + 1) if environment else None)
@@ -420,7 +420,7 @@ class Cluster:
         self.network = None
         if slow:
             self.network = slow_network.SlowNetwork(
-                switch, [slow_network.namespace_of(node.init.pid_here) for node in self.nodes])
+                switch, [slow_network.namespace_of(node.init.outer_pid) for node in self.nodes])
         else:
             for node in self.nodes:
                 self._connect(node)
@@ -429,17 +429,17 @@ class Cluster:
     def _connect(self, node):
         port = "port%d" % node.number
         # Each end is made in its own namespace, so that its name cannot collide with another test's.
-        subprocess.run(["ip", "link", "add", "wire", "netns", str(node.init.pid_here),
+        subprocess.run(["ip", "link", "add", "wire", "netns", str(node.init.outer_pid),
                         "type", "veth", "peer", "name", port,
-                        "netns", str(self.switch.pid_here)], check=True)
+                        "netns", str(self.switch.outer_pid)], check=True)
         self.switch.run("ip", "link", "set", port, "master", "bridge", "up")
         node.init.run("ip", "address", "add", node.address() + "/24", "dev", "wire")
         node.init.run("ip", "link", "set", "wire", "up")
 
     def join_token(self, *options):
         def invite():
-            code, said = self.leader().member("add", "--print-only", *options)
-            return code == 0 and said.splitlines()[0]  # a warning may follow
+            code, output = self.leader().member("add", "--print-only", *options)
+            return code == 0 and output.splitlines()[0]  # a warning may follow
         found = t.comes_true(invite, 60)
         if not found:
             raise RuntimeError("nobody can be invited")
@@ -451,7 +451,7 @@ class Cluster:
     def start(self, *nodes):
         """Starts these nodes, by default all, and waits until they serve and the votes are given out."""
         nodes = nodes or self.nodes
-        new = [node for node in nodes if not node.begun]
+        new = [node for node in nodes if not node.has_started]
         for node in nodes:
             node.start()
         self.wait_ready(*nodes)
@@ -470,7 +470,7 @@ class Cluster:
     def leader(self, *nodes, timeout_s=30):
         """Returns the leader of the latest term among these nodes, by default among all that answer."""
         def find():
-            states = [(node, node.state()) for node in nodes or self.nodes if node.answers()]
+            states = [(node, node.state()) for node in nodes or self.nodes if node.is_responsive()]
             leading = [(int(state["term"]), node) for node, state in states
                        if state["role"] == "leader"]
             return max(leading, key=lambda one: one[0])[1] if leading else None
@@ -513,7 +513,7 @@ class Cluster:
         self._cuts.update({(a.number, b.number): (percent, longer_than) for a, b in pairs})
         self._apply()
 
-    def mend(self, a, b):
+    def heal_link(self, a, b):
         """Ends the cut between these two only."""
         for pair in ((a.number, b.number), (b.number, a.number)):
             self._cuts.pop(pair, None)
@@ -540,10 +540,10 @@ class Cluster:
         if self.network:
             self.set_round_trip(0)
         for node in self.nodes:
-            if node.stopped and node.lives():
-                node.go_on()
+            if node.stopped and node.is_alive():
+                node.thaw()
         # All are stopped at once, since the last node alone would have no majority.
-        ending = [node for node in self.nodes if node.lives()]
+        ending = [node for node in self.nodes if node.is_alive()]
         for node in ending:
             node.process.terminate()
         t.same([node.wait() for node in ending], [0] * len(ending), "all daemons end with 0")
@@ -554,12 +554,12 @@ class Cluster:
 # ---- what tests ask again and again
 
 
-def held(agent, fd):
+def token_or_errno(agent, fd):
     """Returns the token of the handle's claim, or the name of an errno."""
     return t.outcome(agent.token_of, fd)
 
 
-def tries(agent, path):
+def try_acquire(agent, path):
     """One try to acquire: a descriptor, or the name of an errno."""
     return t.outcome(agent.acquire, path)
 
@@ -568,7 +568,7 @@ def acquires_within(agent, path, timeout_s):
     """Tries to acquire until the timeout. Returns the descriptor or the last errno, and the time taken."""
     began = time.monotonic()
     while True:
-        got = tries(agent, path)
+        got = try_acquire(agent, path)
         took = time.monotonic() - began
         if isinstance(got, int) or took > timeout_s * t.SLOW:
             return got, took
@@ -576,10 +576,10 @@ def acquires_within(agent, path, timeout_s):
 
 def token_at(node):
     """The token of a claim that the node takes and releases."""
-    fd, _ = acquires_within(node.eye(), node.unlimited("job"), 30)
-    number = node.eye().token_of(fd)
-    node.eye().unlink(node.unlimited("job"))
-    node.eye().close(fd)
+    fd, _ = acquires_within(node.shared_agent(), node.unlimited("job"), 30)
+    number = node.shared_agent().token_of(fd)
+    node.shared_agent().unlink(node.unlimited("job"))
+    node.shared_agent().close(fd)
     return number
 
 

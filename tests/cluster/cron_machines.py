@@ -43,7 +43,7 @@ def _scrape():
         return answer.read().decode()
 
 
-t.ACTS.update(scrape=_scrape)
+t.AGENT_CALLS.update(scrape=_scrape)
 
 
 def write(path, text, mode=0o644):
@@ -95,7 +95,7 @@ class Machine:
         must(lambda: int(t.cat(self.root + "/run/alarm") or 0) > self.world.now + 1, "cron wakes on " + self.name)
 
     def last_pid(self):
-        return self.node.eye().cat("/proc/loadavg").split()[-1]
+        return self.node.shared_agent().cat("/proc/loadavg").split()[-1]
 
     def cron_jobs(self):
         return len(t.cat("/proc/%d/task/%d/children" % (self.cron.pid, self.cron.pid)).split())
@@ -106,7 +106,7 @@ class Machine:
 
     def shell(self, command):
         """The status and the output of a command."""
-        return tuple(self.node.eye().code_and_output(self._argv(self.world.environment, "sh", "-c", command)))
+        return tuple(self.node.shared_agent().code_and_output(self._argv(self.world.environment, "sh", "-c", command)))
 
     def begin(self, command):
         return c.Process(self.node.init, self._argv(self.world.environment, "sh", "-c", command), self.root + "/shell.log", {})
@@ -213,7 +213,7 @@ class World:
 
         def of(machine):
             # A busy machine may answer late, or be between two leaders.
-            text = t.outcome(machine.node.eye().scrape)
+            text = t.outcome(machine.node.shared_agent().scrape)
             return "\nlockfs_serving 1\n" in text and text
 
         self.scrapes[self.now] = {machine.name: must(lambda: of(machine), "a scrape") for machine in self.up()}

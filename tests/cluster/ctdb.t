@@ -32,7 +32,7 @@ def _terminate():
     _helpers[-1].wait()
 
 
-t.ACTS.update(start=_start, has_ended=_has_ended, terminate=_terminate)
+t.AGENT_CALLS.update(start=_start, has_ended=_has_ended, terminate=_terminate)
 
 
 def protocol(one, two):

@@ -137,7 +137,7 @@ def between_runs(cluster):
         runs.end()
     runs = Runs(cluster, "also", (0, "$RUN b -- sh $GATE sh -c 'until grep -q . waiters; do sleep 0.02; done; $RUN a true'"))
     node = cluster.nodes[1]
-    t.same(node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--also", node.path("b"), node.path("a"), "true"])[0],
+    t.same(node.shared_agent().code_and_output([t.BUILD + "/lockfs", "run", "--also", node.path("b"), node.path("a"), "true"])[0],
            0, "a run with --also gives way to a nested run in the opposite order")
     runs.end()
     t.same(logged(), before, "no deadlock is logged where a run can go on")
@@ -158,7 +158,7 @@ def _in_order(paths, rounds, seed):
     return errors
 
 
-t.ACTS["in_order"] = _in_order
+t.AGENT_CALLS["in_order"] = _in_order
 
 
 def none_where_there_is_none(cluster, seed):

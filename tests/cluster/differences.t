@@ -200,7 +200,7 @@ class Comparison:
             if how == "exit":
                 agent.begin("_exit", 0).ready(60)
             agent.kill()
-        process.lives = False
+        process.is_alive = False
 
     def step(self, who, name, *args):
         twins, node = self.twins[who], self.nodes[MACHINES[who]]
@@ -276,9 +276,9 @@ class Comparison:
 
         def is_empty():
             for node in self.nodes:
-                node.eye().chdir(node.mount)
-                for name in (names := node.eye().call("names", ())):
-                    node.eye().call("unlink", (name,))
+                node.shared_agent().chdir(node.mount)
+                for name in (names := node.shared_agent().call("names", ())):
+                    node.shared_agent().call("unlink", (name,))
             return not names
         t.wait_until(is_empty)
         t.run(["find", self.model.top, "!", "-type", "d", "-delete"])
@@ -289,7 +289,7 @@ class Comparison:
         self.remove_all()
         # A replay writes the same numbers, and no machine has a process with one of the other's.
         for node in self.nodes:
-            node.eye().put("/proc/sys/kernel/ns_last_pid", str(5000 + 5000 * node.number))
+            node.shared_agent().put("/proc/sys/kernel/ns_last_pid", str(5000 + 5000 * node.number))
         self.twins = [self.start(who) for who in range(len(UIDS))]
         done = []
         try:

@@ -31,7 +31,7 @@ def contention(cluster):
     shared = t.base() + "/contention"
     os.mkdir(shared)
     t.put(shared + "/grants", "", t.PLAIN)
-    cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
+    cluster.nodes[0].shared_agent().mkdir(cluster.nodes[0].path("job"))
 
     def begin(way):
         script = 'until [ -e "$D/stop" ]; do %s || exit; sleep 0.02; done' % WAYS[way]
@@ -61,28 +61,28 @@ def contention(cluster):
 
 def made_again(a, b):
     """The kernel of b has cached the name. If finding that out takes its one repetition of the open, that fails."""
-    a.eye().mkdir(a.path("again"))
-    t.same(b.eye().shell("flock %s sleep 1.2; ls %s" % (b.path("again"), b.path("again"))).returncode, 0, "a lock is used")
-    t.eventually(a.eye().rmdir, a.path("again"))
-    a.eye().mkdir(a.path("again"))
-    fd = a.eye().acquire(a.path("again", "mine"))
-    codes = [b.eye().shell("flock -n -E 75 %s true" % b.path("again")).returncode for _ in range(2)]
+    a.shared_agent().mkdir(a.path("again"))
+    t.same(b.shared_agent().shell("flock %s sleep 1.2; ls %s" % (b.path("again"), b.path("again"))).returncode, 0, "a lock is used")
+    t.eventually(a.shared_agent().rmdir, a.path("again"))
+    a.shared_agent().mkdir(a.path("again"))
+    fd = a.shared_agent().acquire(a.path("again", "mine"))
+    codes = [b.shared_agent().shell("flock -n -E 75 %s true" % b.path("again")).returncode for _ in range(2)]
     t.note("flock has exited with %s" % codes)
     t.ok(codes in ([75, 75], [66, 75]), "flock is never granted the lock that was removed, and finds the new one")
-    a.eye().close(fd)
+    a.shared_agent().close(fd)
 
 
 def fencing():
     cluster = f.cluster(learners=1)
     a, learner = cluster.nodes[0], cluster.nodes[3]
     for name in ("command", "descriptor"):
-        a.eye().mkdir(a.path(name))
+        a.shared_agent().mkdir(a.path(name))
     jobs = [f.Job(learner, "command"), f.Job(learner, "descriptor", "exec 9<$F; flock 9; $WORK")]
-    t.same([a.eye().shell("flock -n %s true" % a.path(job.name)).returncode for job in jobs], [1, 1], "a learner's flock keeps a voter out")
+    t.same([a.shared_agent().shell("flock -n %s true" % a.path(job.name)).returncode for job in jobs], [1, 1], "a learner's flock keeps a voter out")
     for job in jobs:
-        a.eye().shell("%s/lockfs break %s" % (t.BUILD, a.path(job.name)))
-    t.ok(f.become("ended", *jobs), "a holder whose lock is broken is killed")
-    t.same([a.eye().shell("flock -w 30 %s true" % a.path(job.name)).returncode for job in jobs], [0, 0], "the broken lock is free")
+        a.shared_agent().shell("%s/lockfs break %s" % (t.BUILD, a.path(job.name)))
+    t.ok(f.reach_state("ended", *jobs), "a holder whose lock is broken is killed")
+    t.same([a.shared_agent().shell("flock -w 30 %s true" % a.path(job.name)).returncode for job in jobs], [0, 0], "the broken lock is free")
 
 
 def test():

@@ -33,7 +33,7 @@ class Process:
     machine: int
     is_on_learner: bool
     host: str
-    lives: bool = True
+    is_alive: bool = True
 
 
 @dataclasses.dataclass
@@ -195,9 +195,9 @@ class Model:
     def has_pid(self, path):
         return self._contains_pid(path) or self.holders[path].has_written_pid and not self.file(path).text()
 
-    def lives(self, holder):
+    def is_alive(self, holder):
         """Whoever has a lockfile without a PID open on its machine is a holder too."""
-        return holder.process.lives or not holder.has_written_pid and any(
+        return holder.process.is_alive or not holder.has_written_pid and any(
             process.machine == holder.process.machine and file.lock is holder.file.lock
             for (process, _), file in self.descriptors.items())
 
@@ -224,7 +224,7 @@ class Model:
         """Follows a call that has succeeded on the disk."""
         process = call.process
         file = self.file(call.made) if call.made else call.file
-        if not process.lives:
+        if not process.is_alive:
             for descriptor in [one for one in self.descriptors if one[0] is process]:
                 self.close(descriptor)
         if call.name == "flock" and self.flocks.get(call.descriptor) != call.args[1] & ~fcntl.LOCK_NB:
@@ -268,8 +268,8 @@ class Model:
         """Only a lockfile with a PID outlives its holder. Returns whether any holder was forgotten."""
         count = self.count_holders()
         self.holders = {path: holder for path, holder in self.holders.items()
-                        if self.lives(holder) or holder.has_lockfile and self.has_pid(path)}
-        self.losses = [(path, loser) for path, loser in self.losses if self.lives(loser)]
+                        if self.is_alive(holder) or holder.has_lockfile and self.has_pid(path)}
+        self.losses = [(path, loser) for path, loser in self.losses if self.is_alive(loser)]
         return self.count_holders() < count
 
     def _remove(self, call, path):
@@ -364,9 +364,9 @@ class Model:
             if _must_stay(file) or not holder.has_lockfile and not holder.awaits_pid:
                 continue
             for process in (writer, holder.process) if takes or not holder.is_plain else ():
-                is_new = (not self._contains_pid(path) or not holder.process.lives or
+                is_new = (not self._contains_pid(path) or not holder.process.is_alive or
                           takes and process is not holder.process)
-                if (is_new and process.lives and writer.uid in (0, process.uid) and
+                if (is_new and process.is_alive and writer.uid in (0, process.uid) and
                         _names(call.text, process) and _names(file.text(), process, holder.is_plain)):
                     self._set_holder(path, process)
                     break
@@ -396,10 +396,10 @@ def _must_stay(file):
 
 def _while_all_live(model, cases):
     """The verdict for reasons of which each lasts as long as all its holders."""
-    if any(all(one.process.lives for one in holders) for holders in cases):
+    if any(all(one.process.is_alive for one in holders) for holders in cases):
         return MUST
     # A file may have been opened only after its holder's end was reported.
-    return MAY if any(all(map(model.lives, holders)) for holders in cases) else cases and NOT_FOR_LONG
+    return MAY if any(all(map(model.is_alive, holders)) for holders in cases) else cases and NOT_FOR_LONG
 
 
 def _foreign_lockfiles(model, call, names):
@@ -413,7 +413,7 @@ def _has_pid(model, call, names):
 
 
 def _is_young(model, call, names):
-    return any(model.lives(holder) and not model.file(path).text() and call.began_s - holder.made_s < EMPTY_S
+    return any(model.is_alive(holder) and not model.file(path).text() and call.began_s - holder.made_s < EMPTY_S
                for path, holder in _foreign_lockfiles(model, call, names)) and MAY
 
 

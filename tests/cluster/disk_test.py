@@ -67,7 +67,7 @@ def _fcntl(fd, command, kind, start, length):
     if _is_directory(fd):
         return None
     asked = ctypes.create_string_buffer(struct.pack(RANGE, kind, os.SEEK_SET, start, length, 0))
-    t.check(_libc.fcntl(fd, command, asked))
+    t.check_libc(_libc.fcntl(fd, command, asked))
     return struct.unpack_from(RANGE, asked)[0] == fcntl.F_UNLCK
 
 
@@ -90,7 +90,7 @@ CALL = {
     "lseek": lambda fd, *to: None if _is_directory(fd) else os.lseek(fd, *to),
     "link": lambda old, new: os.link(old, new, follow_symlinks=False),
     "symlink": os.symlink, "readlink": os.readlink, "unlink": os.unlink, "mknod": os.mknod,
-    "rename": lambda old, new, flags: t.check(
+    "rename": lambda old, new, flags: t.check_libc(
         _libc.renameat2(-100, old.encode(), -100, new.encode(), flags)),
     "mkdir": os.mkdir, "rmdir": os.rmdir, "chmod": os.chmod, "chown": os.lchown,
     "mkdirat": lambda fd, name: os.mkdir(name, dir_fd=fd),
@@ -112,7 +112,7 @@ def _call(name, args):
     return answer
 
 
-t.ACTS["call"] = _call
+t.AGENT_CALLS["call"] = _call
 
 # ---- what the test does
 
@@ -134,7 +134,7 @@ def become_nobody(agent):
 
 def await_releases(node):
     """Linux does not wait for the release at a close, but any change of that node is ordered behind it."""
-    node.eye().utime(node.path("files"))
+    node.shared_agent().utime(node.path("files"))
 
 
 def shorten(calls, fails):

@@ -30,7 +30,7 @@ def environment(number):
 
 
 def doctor_on(node):
-    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "doctor", node.mount])
+    code, said = node.shared_agent().code_and_output([t.BUILD + "/lockfs", "doctor", node.mount])
     t.note(said)
     return code, said
 
@@ -76,20 +76,20 @@ def second_check(node, *actions):
 
 
 def daemon_stops(node, late):
-    late.stop_clock()
+    late.freeze()
     wait_until_away(node, late)
-    t.ok("its guard refuses" in second_check(node, late.go_on, node.stop),
+    t.ok("its guard refuses" in second_check(node, late.thaw, node.stop),
          "the doctor sees the guard of a daemon that has stopped between its two checks")
     node.start()
 
 
 def voter_is_late(node, late):
     """A stopped daemon accepts connections and does not answer, like one that has just started far away."""
-    late.stop_clock()
+    late.freeze()
     wait_until_away(node, late)
     finds_on(node, "with a voter that never answers", r"^ports +FAULT +%s .* but does not answer" % late.name)
 
-    said = second_check(node, late.go_on, lambda: healthy(node))
+    said = second_check(node, late.thaw, lambda: healthy(node))
     t.same(re.findall(r"^ports +(\w+)", said, re.M), ["ok"],
            "a voter that answers when the doctor checks again is no fault")
 
@@ -108,8 +108,8 @@ def of_a_cluster():
     set_clock(one, 3600)
     for node, where in ((leader, "with a date that is ahead"), (one, "on the machine whose date is ahead")):
         finds_on(node, where, r"^clocks +FAULT +the clock of %s is more than" % one.name)
-    code, said = one.eye().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
-                                            one.path("job"), "true"])
+    code, said = one.shared_agent().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
+                                                     one.path("job"), "true"])
     t.same((code, "the clock of this node, %s, is" % one.name in said), (76, True), "lockfs run names the wrong clock")
     t.ok(t.wait_until(lambda: "the clock of node %s is" % one.name in leader.log()), "the log names the wrong clock")
     set_clock(one, 0)
@@ -209,8 +209,8 @@ def set_up_badly():
 
 def not_joined():
     first = t.Node("--listen", t.own_address() + ":7101").start()
-    expired = first.invite("add", "--valid", "1ms")
-    valid = first.invite("add", "--learner")
+    expired = first.new_join_token("add", "--valid", "1ms")
+    valid = first.new_join_token("add", "--learner")
     node = t.Node("--wait-for-cluster", "--join", expired).start()
     t.wait_until(lambda: t.status(node).get("join") == "refused")
     finds(doctor(node.mount), "mount", "FAULT", "its join was refused", "with an expired join token")

@@ -43,7 +43,7 @@ def _outcomes(count, name, *args):
     return found
 
 
-t.ACTS.update(in_the_way=_in_the_way, take_in_turn=_take_in_turn, outcomes=_outcomes)
+t.AGENT_CALLS.update(in_the_way=_in_the_way, take_in_turn=_take_in_turn, outcomes=_outcomes)
 
 
 def held(one, two):
@@ -141,7 +141,7 @@ def lost(one, two):
            ["ESTALE"] * 5, "every call of a revoked holder gets ESTALE")
     t.same(a.poll_loss(fd, 10000) & select.POLLERR, select.POLLERR, "poll of a revoked claim reports POLLERR")
     t.same(a.signals_seen(), [signal.SIGUSR1], "a revoked holder gets its signal")
-    t.ok(isinstance(c.tries(b, two.path("job", "x")), int), "another node gets the revoked lock")
+    t.ok(isinstance(c.try_acquire(b, two.path("job", "x")), int), "another node gets the revoked lock")
     a.kill()
     b.kill()
 
@@ -177,8 +177,8 @@ def stops(one, two):
     a, b = one.agent(), one.agent()
     fd, _ = c.acquires_within(a, one.path("job", "x"), 10)  # the last holder died a moment ago
     one.begin_drain()
-    t.same(c.tries(b, one.unlimited("new")), "ENOLCK", "a node that drains: ENOLCK")
-    t.ok(isinstance(c.tries(two.eye(), two.unlimited("new")), int), "other nodes grant locks while one drains")
+    t.same(c.try_acquire(b, one.unlimited("new")), "ENOLCK", "a node that drains: ENOLCK")
+    t.ok(isinstance(c.try_acquire(two.shared_agent(), two.unlimited("new")), int), "other nodes grant locks while one drains")
     t.ok(a.token_of(fd) > 0, "a claim stays held while its node drains")
     a.kill()
     t.same(one.wait(), 0, "a draining daemon exits with 0 when its last claim ends")

@@ -32,7 +32,7 @@ def holder_killed(cluster):
     t.ok(b.token_of(got) > number, "the holder after a killed daemon gets a larger token")
     t.same(t.outcome(waiter.finish), None, "a flock waiter gets the lock of a killed daemon")
     t.ok(waiter.token_of(fw) > number2, "the flock waiter after a killed daemon gets a larger token")
-    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "a handle of a killed daemon fails")
+    t.ok(c.token_or_errno(a, fd) in ("ENOTCONN", "ECONNABORTED"), "a handle of a killed daemon fails")
     victim.start()
     cluster.wait_ready()
     t.same([row.node for row in victim.rows("job", "holders")], [other.name],
@@ -65,7 +65,7 @@ def leader_killed(cluster):
     t.ok(new in nodes, "another node becomes the leader")
     # Whoever was to lose its lease by this has lost it then.
     t.wait_until(lambda: time.monotonic() > began + 2 * c.TTL_S)
-    t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
+    t.same([c.token_or_errno(agent, fd) for agent, fd in zip(agents, fds)], numbers,
            "no claim is lost two TTLs after the leader's death")
     for node in nodes:
         t.same(sorted(int(row.token) for row in node.rows(t.UNLIMITED, "holders")
@@ -76,7 +76,7 @@ def leader_killed(cluster):
     t.same(t.outcome(waiters[1].finish), None, "the new leader grants the lock to the old waiter")
     leader.start()
     cluster.wait_ready()
-    t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
+    t.same([c.token_or_errno(agent, fd) for agent, fd in zip(agents, fds)], numbers,
            "no claim is lost when the old leader returns")
     for agent in agents + waiters + [probe]:
         agent.kill()
@@ -93,7 +93,7 @@ def holder_stopped(cluster):
     # Children have the handle, too: each asks in its own way while the daemon sleeps.
     asking = [(a.child(), "token_of", fd), (a.child(), "lease_of", fd), (a.child(), "fstat", fd),
               (a.child(), "write", fd, b"x"), (a.child(), "cat", victim.path("job", "token"))]
-    victim.stop_clock()
+    victim.freeze()
     for agent, *call in asking:
         agent.begin(*call)
     got, took = c.acquires_within(b, other.path(*path), c.FAILOVER_S)
@@ -101,11 +101,11 @@ def holder_stopped(cluster):
     t.ok(took >= c.TTL_S / 2, "the lock of a stopped daemon is not granted before its lease has run out: %.2f s" % took)
     t.ok(b.token_of(got) > number, "the holder after a stopped daemon gets a larger token")
     t.ok(not any(agent.ready() for agent, *_ in asking), "no call returns while the daemon is stopped")
-    victim.go_on()
+    victim.thaw()
     answers = [t.outcome(agent.finish) for agent, *_ in asking]
     t.same([answers[i] for i in (0, 1, 3, 4)], ["ESTALE"] * 4,
            "calls that waited for a stopped daemon get ESTALE when it resumes")
-    t.same(c.held(a, fd), "ESTALE", "the claim of a resumed daemon stays lost")
+    t.same(c.token_or_errno(a, fd), "ESTALE", "the claim of a resumed daemon stays lost")
     t.ok(a.poll_loss(fd, 0) & 0x18 == 0x18, "poll of the lost claim reports POLLERR and POLLHUP")
     t.same([row.node for row in victim.rows("job", "holders")], [other.name],
            "the resumed daemon lists the new holder")
@@ -126,7 +126,7 @@ def leader_stopped(cluster):
     kept_number = keeper.token_of(kept)
     lists, asks = leader.agent(), a.child()
     began = time.monotonic()
-    leader.stop_clock()
+    leader.freeze()
     new = cluster.leader(*nodes)
     t.ok(new is not leader, "another leader is elected while the leader is stopped")
     b = nodes[0].agent()
@@ -138,8 +138,8 @@ def leader_stopped(cluster):
     took = time.monotonic() - began
     t.ok(isinstance(got, int), "the lock of a stopped leader is granted to another node")
     t.ok(took >= c.TTL_S / 2, "the lock of a stopped leader is not granted before its lease has run out: %.2f s" % took)
-    t.same(c.held(keeper, kept), kept_number, "other nodes lose no claim while the leader is stopped")
-    leader.go_on()
+    t.same(c.token_or_errno(keeper, kept), kept_number, "other nodes lose no claim while the leader is stopped")
+    leader.thaw()
     t.same(t.outcome(asks.finish), "ESTALE", "the holder on a resumed leader gets ESTALE")
     seen = t.outcome(lists.finish)
     t.ok(seen == "ETIMEDOUT" or "fresh" in seen, "a listing on a resumed leader is up to date, or times out")
@@ -154,8 +154,8 @@ def one_at_a_time(cluster):
     """
     Daemons are killed and stopped. A holder either keeps its lock, or learns of the loss before the next grant.
     """
-    cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
-    cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job2"))
+    cluster.nodes[0].shared_agent().mkdir(cluster.nodes[0].path("job"))
+    cluster.nodes[0].shared_agent().mkdir(cluster.nodes[0].path("job2"))
     cluster.nodes[0].make_unlimited()
     holder_killed(cluster)
     leader_killed(cluster)
@@ -177,7 +177,7 @@ def all_at_once(cluster):
         for agent, node in zip(agents, cluster):
             numbers.append(agent.token_of(agent.acquire(node.unlimited("of-%d" % node.number))))
             # The next daemon kills the holder of a claim, and its lockfiles would end with it.
-            node.eye().put(node.path(node.name + ".lock"), str(node.eye().pid), t.CLAIM)
+            node.shared_agent().put(node.path(node.name + ".lock"), str(node.shared_agent().pid), t.CLAIM)
         waiter = one.agent()
         waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)
         t.ok(t.comes_true(lambda: one.rows(t.UNLIMITED, "waiters")),
@@ -187,7 +187,7 @@ def all_at_once(cluster):
         order = list(cluster)
         rng.shuffle(order)
         for node in order:
-            node.stop_clock()
+            node.freeze()
         for node in order:
             node.kill()
         t.ok(t.outcome(waiter.finish) in ("ENOTCONN", "ECONNABORTED"),
@@ -207,7 +207,7 @@ def all_at_once(cluster):
              name + ": the first token after the restart is larger")
         highest = waiter.token_of(fd)
         for node in cluster:
-            node.eye().unlink(node.path(node.name + ".lock"))
+            node.shared_agent().unlink(node.path(node.name + ".lock"))
         for agent in agents:
             agent.kill()
         waiter.kill()

@@ -24,10 +24,10 @@ def delays_and_cuts():
     cluster.set_round_trip(ROUND_TRIP_MS, far)
     agent = far.agent()
     began = time.monotonic()
-    t.ok(isinstance(c.tries(agent, far.unlimited("x")), int), "a far learner gets a lock")
+    t.ok(isinstance(c.try_acquire(agent, far.unlimited("x")), int), "a far learner gets a lock")
     t.ok(time.monotonic() - began >= ROUND_TRIP_MS / 1000, "a far learner's lock takes at least one round trip")
     cluster.isolate(far)
-    t.ok(not isinstance(c.tries(agent, far.unlimited("y")), int), "a far learner gets no lock while it is cut off")
+    t.ok(not isinstance(c.try_acquire(agent, far.unlimited("y")), int), "a far learner gets no lock while it is cut off")
     cluster.heal()
     agent.kill()
     cluster.wait_ready(far)
@@ -39,10 +39,10 @@ def test_join():
     cluster.start(near)
     cluster.set_round_trip(800, far)
     far.spawn("--join", near.member("add", "--learner", "--print-only")[1].strip())
-    t.ok(t.comes_true(lambda: "joins the cluster" in near.said(), 60),
+    t.ok(t.comes_true(lambda: "joins the cluster" in near.log_since(), 60),
          "a machine is taken in whose round trip is longer than the default election timeout")
-    t.comes_true(lambda: "has joined" in far.said(), 90)
-    t.ok("has joined. " in far.said() and "NAT" not in far.said(),
+    t.comes_true(lambda: "has joined" in far.log_since(), 90)
+    t.ok("has joined. " in far.log_since() and "NAT" not in far.log_since(),
          "a far machine waits until it has caught up, and does not blame NAT for the delay")
     far.die()
 
@@ -54,15 +54,15 @@ def test_warning():
     far.kill()
     cluster.set_round_trip(550, far)
     far.spawn()
-    t.ok(t.comes_true(lambda: WARNING in one.said(), 60),
+    t.ok(t.comes_true(lambda: WARNING in one.log_since(), 60),
          "a voter warns when a round trip takes more than half of the election timeout")
     found = re.findall(r"to node (\S+) takes (\d+) ms.* needs --election-ms (\d+) --ttl (\d+)",
-                       one.said())
+                       one.log_since())
     t.same([row[0] for row in found], [far.name], "the warning comes once, and names the far voter only")
     round_trip_ms, election_ms, ttl_s = map(int, found[0][1:])
     t.ok(round_trip_ms >= 549 and election_ms >= 7 * round_trip_ms and ttl_s * 50 == election_ms,
          "the warning names the round trip, and settings that fit it")
-    t.ok(f"--op-timeout {election_ms // 100} " in one.said(),
+    t.ok(f"--op-timeout {election_ms // 100} " in one.log_since(),
          "the warning advises an --op-timeout of ten election timeouts")
     far.die()
 

@@ -55,7 +55,7 @@ COPIES = ("mkdir $F.1; echo one >$F.1/file; cp -r $F.1 $F", "mkdir $F.1; cp -a $
 
 def tool(node, *args, prefix=()):
     """Runs in the pid namespace of the node."""
-    said = node.eye().code_and_output([*prefix, t.base() + "/tool", *args])[1]
+    said = node.shared_agent().code_and_output([*prefix, t.base() + "/tool", *args])[1]
     t.note(said[:1500])
     return said
 
@@ -107,7 +107,7 @@ def not_stopped(node, other):
     job = f.Job(node, "was-fenced", "exec 9>$F; flock 9; echo fence off >${F%/*}/.lockfs/settings; exec $WORK")
     t.ok("[%d]" % job.pid in tool(other, "break", other.path(job.name)),
          "lockfs break names a killed holder although fencing was turned off after the grant")
-    node.eye().shell("echo fence on >" + node.path(".lockfs/settings"))
+    node.shared_agent().shell("echo fence on >" + node.path(".lockfs/settings"))
     t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
          "status names the holder that is spared")
     t.ok(re.search(r"rights: spared flock\[\d+\] on .*may not signal", tool(other, "break", other.path("rights"))),
@@ -137,19 +137,19 @@ def is_stopped_before(job, node):
 def check_break(node, other):
     job = f.Job(node, "broken")
     waiter = other.agent().begin("flock_file", other.path(job.name), t.EXCLUSIVE)
-    breaker = other.eye().begin("shell", "%s/lockfs break %s" % (t.BUILD, other.path(job.name)))
+    breaker = other.shared_agent().begin("shell", "%s/lockfs break %s" % (t.BUILD, other.path(job.name)))
     waiter.finish()
     granted = time.monotonic()
     t.ok(re.search(r"broken: killed flock\[\d+\],python\S*\[%d\] on " % job.pid, breaker.finish().stderr),
          "lockfs break names the processes that it has killed")
-    t.ok(f.become("ended", job) and job.worked_at() < granted, "a break kills the holder before the waiter gets the lock")
+    t.ok(f.reach_state("ended", job) and job.worked_at() < granted, "a break kills the holder before the waiter gets the lock")
     t.ok(job.is_reported("killed", "broken"), "the journal names the process, the lock and the break")
 
 
 def make_bystanders(node):
     as_user = "setpriv --reuid %d " % USER
-    node.eye().make_unlimited(node.path("users"))
-    node.eye().chown(node.path("users"), USER, USER)
+    node.shared_agent().make_unlimited(node.path("users"))
+    node.shared_agent().chown(node.path("users"), USER, USER)
     return {
         "the calling script": f.Job(node, "called", "flock $F sleep 600 & exec $WORK"),
         "a waiter's script": f.Job(node, "flock", "exec 9>>$F; flock 9 & exec $WORK"),
@@ -176,12 +176,12 @@ def check_cut(cluster):
     for job in jobs:
         t.ok(is_stopped_before(job, other), "%s: the holder is paused before another node gets the lock" % job.name)
     t.ok(jobs[0].is_reported("paused"), "the journal names the paused process and its lock")
-    t.ok(f.become("ended", traced) and traced.is_reported("killed", "ptrace"), "a holder that cannot be paused is killed")
-    t.ok(f.become("paused", heir), "a child that has inherited an OFD lock is paused")
+    t.ok(f.reach_state("ended", traced) and traced.is_reported("killed", "ptrace"), "a holder that cannot be paused is killed")
+    t.ok(f.reach_state("paused", heir), "a child that has inherited an OFD lock is paused")
     during = {name: job.state() for name, job in bystanders.items()}
     worked = [job.worked_at() for job in jobs]
     cluster.heal()
-    t.ok(f.become("ended", *jobs), "holders whose locks are gone are killed after the cut")
+    t.ok(f.reach_state("ended", *jobs), "holders whose locks are gone are killed after the cut")
     t.same([job.worked_at() for job in jobs], worked, "no holder works between its pause and its end")
     for name, job in bystanders.items():
         t.same((during[name], job.state()), ("runs", "runs"), "%s is neither paused nor killed" % name)
@@ -195,7 +195,7 @@ def check_expired(cluster):
     awaited = f.Job(node, "awaited")
 
     def lockfs(*words):
-        return other.eye().shell(" ".join((t.BUILD + "/lockfs", *words)))
+        return other.shared_agent().shell(" ".join((t.BUILD + "/lockfs", *words)))
 
     def line_of(*words):
         return next(line for line in lockfs(*words, other.mount).stdout.splitlines() if kept.name in line)
@@ -206,18 +206,18 @@ def check_expired(cluster):
     t.ok('"expired": true' in lockfs("ls", "--json", other.mount).stdout, "the JSON has the mark too")
     t.same(lockfs("wait", "-w", "30", other.path(awaited.name)).returncode, 0, "lockfs wait finds an expired lock free")
     cluster.heal()
-    t.ok(f.become("ended", awaited), "the holder of a lock that was reported as free does not resume")
-    t.ok(f.become("runs", kept), "the holder of an expired lock that nobody has asked for resumes")
+    t.ok(f.reach_state("ended", awaited), "the holder of a lock that was reported as free does not resume")
+    t.ok(f.reach_state("runs", kept), "the holder of an expired lock that nobody has asked for resumes")
     t.ok(t.comes_true(lambda: "running" in line_of("jobs") and "expired" not in line_of("ls")),
          "a claim that has resumed is no longer marked as expired")
     lockfs("break", other.path(kept.name))
-    t.ok(f.become("ended", kept), "a break ends the resumed holder")
+    t.ok(f.reach_state("ended", kept), "a break ends the resumed holder")
 
 
 def check_removal(cluster, node):
     jobs = [f.Job(node, "removed"), f.Job(node, "removed.lock", f.LOCKFILE)]
     t.note(cluster.leader().member("remove", "--force", node.name)[1])
-    t.ok(f.become("ended", *jobs), "the holders of a member that is removed are killed")
+    t.ok(f.reach_state("ended", *jobs), "the holders of a member that is removed are killed")
     node.wait()
 
 
@@ -227,12 +227,12 @@ def check_stop(cluster):
     job, hurried = f.Job(node, "stopped"), f.Job(learner, "hurried")
     node.process.terminate()
     learner.process.terminate()
-    learner.says("stopping")
+    learner.wait_for_log("stopping")
     learner.process.send_signal(signal.SIGTERM)
     other.agent().flock_file(other.path(job.name), t.EXCLUSIVE)
     granted = time.monotonic()
-    t.ok(f.become("ended", job) and job.worked_at() < granted, "a stop kills the holder before it frees the lock")
-    t.ok(f.become("ended", hurried) and hurried.is_reported("killed", "stopped"), "a second SIGTERM kills the holder")
+    t.ok(f.reach_state("ended", job) and job.worked_at() < granted, "a stop kills the holder before it frees the lock")
+    t.ok(f.reach_state("ended", hurried) and hurried.is_reported("killed", "stopped"), "a second SIGTERM kills the holder")
     t.same([node.wait(), learner.wait()], [0, 0], "both daemons exit with 0")
 
 
@@ -247,7 +247,7 @@ def of_locks():
 
 
 def break_lock(node, name, options=""):
-    return node.eye().shell("%s/lockfs break %s %s" % (t.BUILD, options, node.path(name)))
+    return node.shared_agent().shell("%s/lockfs break %s %s" % (t.BUILD, options, node.path(name)))
 
 
 def exists(node, name):
@@ -258,9 +258,9 @@ def check_lockfile_break(node, other):
     job = f.Job(node, "files/a.lock", "mkdir $F.lck; set -C; echo $$ >$F.pid; " + f.LOCKFILE, uid=65534)
     t.same((break_lock(other, job.name).returncode, exists(other, job.name)), (0, False),
            "lockfs break returns when the lockfile is gone")
-    t.ok(f.become("ended", job), "a break kills the holder of a lockfile with a PID")
+    t.ok(f.reach_state("ended", job), "a break kills the holder of a lockfile with a PID")
     t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed holder go too")
-    log = other.eye().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
+    log = other.shared_agent().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
     t.ok("its processes were killed" in log, "lockfs log says why those have gone")
 
 
@@ -287,7 +287,7 @@ def check_presumed(node, other):
         if creator[0] == "(" or shutil.which(creator.split()[0]):
             job = f.Job(node, "files/%d.lock" % number, "touch $F.tmp; %s && $WORK; true" % creator)
             break_lock(other, job.name)
-            t.ok(f.become("ended", job), "with fence all, a break kills the script of `%s`" % creator)
+            t.ok(f.reach_state("ended", job), "with fence all, a break kills the script of `%s`" % creator)
     program = sys.executable + " -Sc 'import os, time; os.mkdir(os.environ[\"F\"]); time.sleep(600)'"
     for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'",
                                      "(mkdir $F; exit)")):
@@ -310,14 +310,14 @@ def check_silent(cluster, node, other):
     t.same((break_lock(other, job.name, "--dead").returncode, exists(other, job.name)), (0, False),
            "--dead removes that lockfile")
     cluster.heal()
-    t.ok(f.become("ended", job), "the holder is killed when its machine is back")
+    t.ok(f.reach_state("ended", job), "the holder is killed when its machine is back")
 
 
 def check_lockfile_stop(node, other):
     job = f.Job(node, "files/stop.lock", f.LOCKFILE)
     node.process.send_signal(signal.SIGTERM)
     node.wait()
-    t.ok(f.become("ended", job) and not exists(other, job.name), "a stop kills the holder, and frees its lockfile")
+    t.ok(f.reach_state("ended", job) and not exists(other, job.name), "a stop kills the holder, and frees its lockfile")
 
 
 def check_stop_without_majority(cluster, stopped, node):
@@ -326,7 +326,7 @@ def check_stop_without_majority(cluster, stopped, node):
     for each in (stopped, node):
         each.process.send_signal(signal.SIGTERM)
         each.wait()
-    t.ok(f.become("ended", *jobs), "a stop without a majority kills the holders")
+    t.ok(f.reach_state("ended", *jobs), "a stop without a majority kills the holders")
     cluster.start(stopped, node)
     t.ok(t.comes_true(lambda: not exists(node, "files/last.lock") and not exists(node, "files/last.lck")),
          "the next daemon frees the lockfiles of those holders")

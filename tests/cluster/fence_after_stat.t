@@ -26,8 +26,8 @@ def lock_now(job):
 
 
 def is_killed_by_break(job, other):
-    t.note(other.eye().shell("%s/lockfs break %s" % (t.BUILD, other.path(job.name))).stderr)
-    return f.become("ended", job)
+    t.note(other.shared_agent().shell("%s/lockfs break %s" % (t.BUILD, other.path(job.name))).stderr)
+    return f.reach_state("ended", job)
 
 
 def check_replaced(node, other):
@@ -54,7 +54,7 @@ def check_cut(cluster, node, other):
             "locks after the cut": f.Job(node, "files/later.lock", "set -C; exec 9>$F; " + LOCKS_LATER)}
 
     def inode_numbers():
-        return {node.eye().stat(node.path(job.name)).st_ino for job in jobs.values()}
+        return {node.shared_agent().stat(node.path(job.name)).st_ino for job in jobs.values()}
 
     true_numbers = inode_numbers()
     cluster.isolate_from_reads(node)

@@ -19,7 +19,7 @@ def hold(node):
     """An agent with a claim by O_EXCL and one by flock, and a function that returns their tokens."""
     agent = node.agent()
     fds = [agent.acquire(node.unlimited(node.name)), agent.flock_file(node.path(node.name), t.EXCLUSIVE)]
-    return agent, lambda: [c.held(agent, fd) for fd in fds]
+    return agent, lambda: [c.token_or_errno(agent, fd) for fd in fds]
 
 
 def abort(node):
@@ -47,7 +47,7 @@ def check_outages(cluster):
         t.same({job.state() for job in jobs if outage_s > 20 or ".lock" not in job.name}, {"paused"},
                "%d s: the holders are paused" % outage_s)
         cluster.heal()
-        t.ok(f.become("runs", *jobs), "%d s: all holders go on" % outage_s)
+        t.ok(f.reach_state("runs", *jobs), "%d s: all holders go on" % outage_s)
         agents[2].close(fd)
         t.same(t.outcome(agents[0].finish), None, "%d s: a paused waiter gets its second lock" % outage_s)
         t.ok(t.outcome(agents[1].finish) != "EINTR", "%d s: the pause interrupts no call on the mount" % outage_s)
@@ -66,11 +66,11 @@ def check_lockfiles(cluster, restarted, cut, ended):
     cluster.isolate(cut.node)
     cut.node.kill()
     cut.node.start()
-    t.ok(f.become("paused", cut, timeout_s=60), "a daemon that starts during a cut pauses the holder of a lockfile")
+    t.ok(f.reach_state("paused", cut, timeout_s=60), "a daemon that starts during a cut pauses the holder of a lockfile")
     worked = cut.worked_at()
     f.give_up_mount(cut.node)
     t.same((cut.state(), cut.worked_at()), ("paused", worked), "the holder of a lockfile stays paused when a worker starts over")
-    t.ok(f.become("ended", ended), "the holder of a lockfile is killed if no daemon comes back")
+    t.ok(f.reach_state("ended", ended), "the holder of a lockfile is killed if no daemon comes back")
     t.same(restarted.state(), "runs", "the holder of a lockfile runs on if the next daemon comes in time")
     t.ok(t.comes_true(lambda: not f.fencers(ended.node) and len(f.fencers(restarted.node)) == 1),
          "no fencer of an earlier daemon is left behind")

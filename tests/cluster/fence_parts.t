@@ -16,7 +16,7 @@ OPTIONS = ("--ttl", str(TTL_S), *c.QUICK[2:])
 
 def is_logged(job):
     def lines():
-        return job.node.eye().shell("%s/lockfs log %s" % (t.BUILD, job.node.mount)).stdout.splitlines()
+        return job.node.shared_agent().shell("%s/lockfs log %s" % (t.BUILD, job.node.mount)).stdout.splitlines()
     return t.comes_true(lambda: any("KILLED" in line and job.name in line for line in lines()))
 
 
@@ -26,27 +26,27 @@ def check_during_pause(cluster):
     node = replaced.node
     for one in cluster:
         cluster.isolate(one)
-    s.send(node, node.server(), signal.SIGSTOP)
+    s.send(node, node.worker(), signal.SIGSTOP)
     t.suspend(deserted.node.process.pid)
-    t.ok(f.become("paused", *jobs), "holders are paused, also if their worker or their supervisor hangs")
+    t.ok(f.reach_state("paused", *jobs), "holders are paused, also if their worker or their supervisor hangs")
     t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
     s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
     s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
     deserted.node.kill(spares_fencer=True)
 
-    t.wait_until(lambda: s.starts(node) > 1)
+    t.wait_until(lambda: s.worker_starts(node) > 1)
     s.crash(node)
     t.same(s.reload(node), 0, "a reload during a pause succeeds")
     node.process.kill()
     node.process.wait()
-    node.says("takes its place")
+    node.wait_for_log("takes its place")
     t.same(replaced.state(), "paused", "a holder stays paused through a crash, a reload and the supervisor's death")
-    t.ok(f.become("ended", killed) and killed.is_reported("killed", "fencer"), "a holder dies with its fencer")
-    t.ok(f.become("ended", stopped) and stopped.is_reported("killed", "fencer"), "a stopped fencer is killed")
-    t.ok(f.become("ended", deserted) and t.comes_true(lambda: not f.fencers(deserted.node)),
+    t.ok(f.reach_state("ended", killed) and killed.is_reported("killed", "fencer"), "a holder dies with its fencer")
+    t.ok(f.reach_state("ended", stopped) and stopped.is_reported("killed", "fencer"), "a stopped fencer is killed")
+    t.ok(f.reach_state("ended", deserted) and t.comes_true(lambda: not f.fencers(deserted.node)),
          "a fencer without a daemon kills the holder, and exits")
     cluster.heal()
-    t.ok(f.become("runs", replaced), "the holder goes on under the new worker")
+    t.ok(f.reach_state("runs", replaced), "the holder goes on under the new worker")
     t.ok(is_logged(killed), "lockfs log shows the holder that has died with its fencer")
     deserted.node.start()
     cluster.wait_ready()
@@ -59,7 +59,7 @@ def check_next_daemon(cluster):
     f.wait_until_saved(job)
     node.kill()
     node.start()
-    t.ok(f.become("ended", job) and job.is_reported("killed", "ended with lockfsd"),
+    t.ok(f.reach_state("ended", job) and job.is_reported("killed", "ended with lockfsd"),
          "the next daemon kills the holder of one that was killed")
     t.ok(is_logged(job), "lockfs log shows the holder that the next daemon has killed")
     t.same(unlocked.state(), "runs", "the next daemon spares a process that has unlocked")
@@ -67,12 +67,12 @@ def check_next_daemon(cluster):
     cluster.wait_ready(node)
     job = f.Job(node, "unmounted")
     node.init.run_program(["umount", "-f", node.mount])
-    t.ok(f.become("ended", job), "a holder is killed when its mount is aborted")
+    t.ok(f.reach_state("ended", job), "a holder is killed when its mount is aborted")
     node.wait()
 
 
 def check_full_disk():
-    node = s.Lone(*OPTIONS)
+    node = s.SingleNode(*OPTIONS)
     node.init.run("mount", "-t", "tmpfs", "-o", "mode=700,size=40m", "none", node.data)
     job = f.Job(node.start(), "full")
     node.init.run("sh", "-c", "until grep -q full %s/holders; do sleep 0.1; done" % node.data)
@@ -84,30 +84,30 @@ def check_full_disk():
     node.kill()
     node.init.run("rm", node.data + "/filler")
     node.start()
-    t.ok(f.become("ended", job, timeout_s=10 * t.SLOW), "the next daemon kills a holder although the disk of the last one was full")
+    t.ok(f.reach_state("ended", job, timeout_s=10 * t.SLOW), "the next daemon kills a holder although the disk of the last one was full")
     node.die()
 
 
 def test():
     check_full_disk()
-    lone = s.Lone(*OPTIONS).start()
+    lone = s.SingleNode(*OPTIONS).start()
     job = f.Job(lone, "alone")
     f.wait_until_saved(job)
     subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
-    said = lone.eye().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
+    said = lone.shared_agent().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
         t.LOCKFSD, lone.mount, lone.data)).stderr
     t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no holder of the original")
-    lone.stop_clock()
+    lone.freeze()
 
     cluster = f.cluster(*OPTIONS, learners=1)
     check_during_pause(cluster)
-    lone.go_on()
+    lone.thaw()
     check_next_daemon(cluster)
     now = time.monotonic()
     t.ok(t.comes_true(lambda: job.worked_at() > now), "the only voter's holder outlasts a worker that has stood still")
-    s.send(lone, lone.server(), signal.SIGSTOP)
+    s.send(lone, lone.worker(), signal.SIGSTOP)
     f.give_up_mount(lone)
-    t.ok(f.become("ended", job), "a holder is killed when the supervisor gives the mount up")
+    t.ok(f.reach_state("ended", job), "a holder is killed when the supervisor gives the mount up")
     lone.die()
     cluster.nodes[0].die()
 

@@ -15,12 +15,12 @@ def only_fencer(node):
 
 
 def late_pauses(node):
-    lines = t.eventually(node.eye().cat, node.path(".lockfs", "metrics")).splitlines()
+    lines = t.eventually(node.shared_agent().cat, node.path(".lockfs", "metrics")).splitlines()
     return next(int(line.split()[1]) for line in lines if line.startswith("lockfs_fence_late_total "))
 
 
 def can_lock(node):
-    return node.eye().shell("flock -n %s true" % node.path("probe")).returncode == 0
+    return node.shared_agent().shell("flock -n %s true" % node.path("probe")).returncode == 0
 
 
 def check_without_processes(cluster, node, other, flag):
@@ -30,13 +30,13 @@ def check_without_processes(cluster, node, other, flag):
     f.Job(other, "full")
     t.same(job.state(), "paused", "a holder is paused although its daemon can start no process")
     cluster.heal()
-    t.ok(f.become("ended", job), "a holder is killed although its daemon can start no process")
+    t.ok(f.reach_state("ended", job), "a holder is killed although its daemon can start no process")
     t.wait_until(lambda: can_lock(node))
 
     s.send(node, only_fencer(node), signal.SIGKILL)
     t.ok(t.comes_true(lambda: not can_lock(node)), "locks are refused while the fencer cannot be restarted")
     t.ok(t.comes_true(lambda: "the fencer cannot be started" in node.log()), "the log says why locks are refused")
-    t.ok(node.eye().shell("set -C; echo $$ >%s" % node.path("job.lock")).returncode != 0, "a lockfile is refused too")
+    t.ok(node.shared_agent().shell("set -C; echo $$ >%s" % node.path("job.lock")).returncode != 0, "a lockfile is refused too")
     t.same(node.state()["fencer"], "none", "the status shows that the fencer is missing")
     os.unlink(flag)
     t.ok(t.comes_true(lambda: can_lock(node)), "locks are granted again once the fencer is back")
@@ -51,14 +51,14 @@ def check_reload(node):
 def check_frozen(cluster, node, other, with_fencer):
     """Returns the state of a holder at the time when its successor has the lock."""
     job = f.Job(node, "late" if with_fencer else "frozen")
-    frozen = [node.process.number, node.server()] + [only_fencer(node)] * with_fencer
+    frozen = [node.process.number, node.worker()] + [only_fencer(node)] * with_fencer
     for pid in frozen:
         s.send(node, pid, signal.SIGSTOP)
     f.Job(other, job.name)
     state = job.state()
     for pid in frozen:
         s.send(node, pid, signal.SIGCONT)
-    t.ok(f.become("ended", job), "the holder of `%s` is killed when its daemon continues" % job.name)
+    t.ok(f.reach_state("ended", job), "the holder of `%s` is killed when its daemon continues" % job.name)
     cluster.wait_ready(node)
     return state
 
@@ -75,13 +75,13 @@ def test():
 
     t.same(check_frozen(cluster, node, other, True), "runs", "a frozen fencer pauses nobody")
     t.ok(t.comes_true(lambda: late_pauses(node) == 1), "the metric counts the late pause")
-    t.ok(t.comes_true(lambda: "TOO LATE" in other.eye().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout),
+    t.ok(t.comes_true(lambda: "TOO LATE" in other.shared_agent().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout),
          "lockfs log shows the late pause on another node")
     t.ok(t.comes_true(lambda: "after the end of its lease" in node.log()), "the daemon logs the late pause")
 
     job = f.Job(node, "deserted")
     node.kill(spares_fencer=True)
-    t.ok(f.become("ended", job), "the fencer kills a holder after supervisor and worker have been killed")
+    t.ok(f.reach_state("ended", job), "the fencer kills a holder after supervisor and worker have been killed")
     t.ok(t.comes_true(lambda: not f.fencers(node)), "the fencer exits after its daemon")
 
 

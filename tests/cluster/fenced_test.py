@@ -29,7 +29,7 @@ cluster = s.cluster
 
 
 def proc(node, *names):
-    return os.path.join("/proc/%d/root/proc" % node.init.pid_here, *map(str, names))
+    return os.path.join("/proc/%d/root/proc" % node.init.outer_pid, *map(str, names))
 
 
 def state(node, pid):
@@ -45,9 +45,9 @@ def fencers(node):
 
 def give_up_mount(node):
     """Makes the supervisor start over with a new mount, as if its time for a stop had run out."""
-    before = s.starts(node)
+    before = s.worker_starts(node)
     node.process.send_signal(signal.SIGALRM)
-    t.wait_until(lambda: s.starts(node) > before)
+    t.wait_until(lambda: s.worker_starts(node) > before)
 
 
 class Job:
@@ -89,7 +89,7 @@ def wait_until_saved(job):
     t.wait_until(lambda: t.outcome(is_saved, job) is True)
 
 
-def become(wanted, *jobs, timeout_s=30):
+def reach_state(wanted, *jobs, timeout_s=30):
     """Whether all these jobs come to have this state."""
     if t.comes_true(lambda: all(job.state() == wanted for job in jobs), timeout_s):
         return True

@@ -20,15 +20,15 @@ CREATE = os.O_RDWR | os.O_CREAT
 
 def _at(when, name, *args):
     time.sleep(max(0, when - time.time()))
-    return t.outcome(t.ACTS.get(name) or getattr(os, name), *args)
+    return t.outcome(t.AGENT_CALLS.get(name) or getattr(os, name), *args)
 
 
 def _rename_noreplace(old, new):
-    t.check(ctypes.CDLL(None, use_errno=True).renameat2(AT_FDCWD, old.encode(), AT_FDCWD,
-                                                        new.encode(), RENAME_NOREPLACE))
+    t.check_libc(ctypes.CDLL(None, use_errno=True).renameat2(AT_FDCWD, old.encode(), AT_FDCWD,
+                                                             new.encode(), RENAME_NOREPLACE))
 
 
-t.ACTS.update(at=_at, rename_noreplace=_rename_noreplace)
+t.AGENT_CALLS.update(at=_at, rename_noreplace=_rename_noreplace)
 
 
 def inside(node):
@@ -110,7 +110,7 @@ def _hammer(count):
     return errnos
 
 
-t.ACTS.update(hammer=_hammer)
+t.AGENT_CALLS.update(hammer=_hammer)
 
 
 def stays(one, two):

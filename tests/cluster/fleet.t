@@ -89,7 +89,7 @@ class Fleet:
         self.survivor.start("--join", self.invite("--learner"))
         self.cluster.wait_ready(self.survivor)
         for lock in ("job", "year"):
-            self.survivor.eye().mkdir(self.survivor.path(lock))
+            self.survivor.shared_agent().mkdir(self.survivor.path(lock))
 
     def script(self, node, text, *arguments):
         return c.Process(node.init, ["sh", "-ec", text, "sh", *map(str, arguments)], node.log_path,

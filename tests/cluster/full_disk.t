@@ -55,7 +55,7 @@ def is_full(directory):
     return os.statvfs(directory).f_bfree == 0
 
 
-t.ACTS.update(write_all=write_all, fill=fill, is_full=is_full)
+t.AGENT_CALLS.update(write_all=write_all, fill=fill, is_full=is_full)
 
 
 def full(cluster, victim, name):
@@ -68,21 +68,21 @@ def full(cluster, victim, name):
     own.on_loss(own_fd, signal.SIGUSR1)  # or it would be paused, and could not close the file
     filler = victim.agent()
     filling = filler.begin("fill", victim.data + "/filler")
-    t.ok(t.comes_true(lambda: victim.eye().is_full(victim.data)), name + ": the disk is filled")
+    t.ok(t.comes_true(lambda: victim.shared_agent().is_full(victim.data)), name + ": the disk is filled")
     error, done = a.begin("write_all", others[0].unlimited("big"), WRITES).finish(200)
     t.same(error, None, name + ": the other nodes go on, with %d writes" % done)
     t.ok(t.comes_true(lambda: cluster.leader() in others), name + ": a node with room is the leader")
     b = others[1].agent()
     fd, took = c.acquires_within(b, others[1].unlimited("more"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), name + ": a node with room grants a lock, after %.2f s" % took)
-    t.same(c.held(keeper, kept), number, name + ": a node with room keeps its claim")
-    t.ok(victim.lives(), name + ": the daemon survives its full disk")
+    t.same(c.token_or_errno(keeper, kept), number, name + ": a node with room keeps its claim")
+    t.ok(victim.is_alive(), name + ": the daemon survives its full disk")
     tool = "%s/lockfs " % t.BUILD
-    result = victim.eye().shell(tool + "run -n %s true" % victim.path("refused"))
+    result = victim.shared_agent().shell(tool + "run -n %s true" % victim.path("refused"))
     t.ok(result.returncode == 69 and "lockfs doctor" in result.stderr, name + ": " + result.stderr.strip())
     t.ok(t.comes_true(lambda: victim.state()["state"] == "disk_full"), name + ": the status says disk_full")
     t.ok(t.comes_true(lambda: "this node's disk is full: free up space" in
-                      victim.eye().shell(tool + "top --mount " + victim.mount).stdout),
+                      victim.shared_agent().shell(tool + "top --mount " + victim.mount).stdout),
          name + ": lockfs top says that the disk is full")
     t.ok(t.comes_true(lambda: "\nlockfs_failures_tolerated 0\n" in victim.cat(".lockfs", "metrics")),
          name + ": the metrics of the full node say that no failure is tolerated")
@@ -115,7 +115,7 @@ def all_followers_full(cluster):
     leader = cluster.leader()
     followers = cluster.others(leader)
     fillings = [node.agent().begin("fill", node.data + "/filler") for node in followers]
-    t.wait_until(lambda: all(node.eye().is_full(node.data) for node in followers))
+    t.wait_until(lambda: all(node.shared_agent().is_full(node.data) for node in followers))
     writer = leader.agent()
     names = ("big%d" % i for i in itertools.count())
 

@@ -22,7 +22,7 @@ def lose_lock(node, new_agent):
 
 @t.without_fencing("this checks the decorator")
 def check_exception(node, new_agent, kind):
-    t.same(c.held(*lose_lock(node, new_agent)), "ESTALE", kind + ": a holder outlives its lock under without_fencing()")
+    t.same(c.token_or_errno(*lose_lock(node, new_agent)), "ESTALE", kind + ": a holder outlives its lock under without_fencing()")
 
 
 def check_defaults(node, new_agent, kind):
@@ -34,9 +34,9 @@ def check_defaults(node, new_agent, kind):
     fd = holder.flock_file(node.path("kept"), t.EXCLUSIVE)
     token = holder.token_of(fd)
     os.kill(node.worker_pid(), signal.SIGKILL)
-    t.same(c.held(holder, fd), token, kind + ": a lock outlasts the death of the worker")
+    t.same(c.token_or_errno(holder, fd), token, kind + ": a lock outlasts the death of the worker")
     holder.kill()
-    t.wait_until(lambda: s.starts(node) == 2)
+    t.wait_until(lambda: s.worker_starts(node) == 2)
     node.kill()
     t.same(t.daemon_pids(node.data), [], kind + ": kill() ends the supervisor and the worker")
 
@@ -45,8 +45,8 @@ def test():
     t.ok(os.readlink("/proc/self/ns/pid") != OUTER_NAMESPACE, "a test has a PID namespace of its own")
     t.same(os.readlink("/proc/1/ns/pid"), os.readlink("/proc/self/ns/pid"), "/proc shows that namespace")
     check_defaults(t.Node().start(), t.Agent, "Node")
-    lone = s.Lone().start()
-    check_defaults(lone, lone.agent, "Lone")
+    lone = s.SingleNode().start()
+    check_defaults(lone, lone.agent, "SingleNode")
     follower = c.Cluster().start().followers()[0]
     check_defaults(follower, follower.agent, "Cluster")
 

@@ -23,7 +23,7 @@ def _rest(fd):
     return b"".join(iter(lambda: os.read(fd, 1000), b"")).decode()
 
 
-t.ACTS.update(churn=_churn, rest=_rest, break_lockfile=t.break_lockfile)
+t.AGENT_CALLS.update(churn=_churn, rest=_rest, break_lockfile=t.break_lockfile)
 
 
 def parse(text):
@@ -46,7 +46,7 @@ def hold(node, name, mode=0o755):
 
 
 def as_nobody(node, groups):
-    return node.eye().shell("setpriv --reuid=%d --regid=%d %s cat %s" % (
+    return node.shared_agent().shell("setpriv --reuid=%d --regid=%d %s cat %s" % (
         NOBODY, NOBODY, groups, node.path(".lockfs", "history"))).stdout
 
 
@@ -60,21 +60,21 @@ def breaks(one, two, three):
     t.ok(has(text, event="revoked", token=token, by_node="node1", by_uid="0", by_pid=str(breaker.pid)) and
          has(text, event="lost", token=token, cause="forced"), "another node tells who broke the lock")
     for node in (one, three):
-        t.ok(node.says("of user 0 on node1 broke it"), "the log of %s has the break" % node.name)
-    t.ok(two.says("on node1 revoked the claim " + token) and "broke it" not in two.log(),
+        t.ok(node.wait_for_log("of user 0 on node1 broke it"), "the log of %s has the break" % node.name)
+    t.ok(two.wait_for_log("on node1 revoked the claim " + token) and "broke it" not in two.log(),
          "the log of the holder's node has the break once")
     two.agent().put(two.path("a b.pid"), "77", t.CLAIM)
     breaker.break_lockfile(one.mount, one.path("a b.pid"))
     t.ok(has(history(three), event="lockfile_removed", path="/a\\040b.pid", mode="lockfile",
              node="node2", by_node="node1"), "a broken lockfile is told, with its name escaped")
-    t.ok(two.says("on node2 loses the lockfile: process %d" % breaker.pid), "the log has the lockfile")
+    t.ok(two.wait_for_log("on node2 loses the lockfile: process %d" % breaker.pid), "the log has the lockfile")
     breaker.put(one.path("db", ".limit"), "2")
     t.ok(has(history(two), event="setting", path="/db", setting=".limit", value="2", by_node="node1",
              by_pid=str(breaker.pid), by_command=t.cat("/proc/self/comm").strip()), "a setting is told with its caller")
 
 
 def sh(node, script):
-    return node.eye().shell(script.replace("lockfs ", t.for_all_users(t.BUILD + "/lockfs") + " "))
+    return node.shared_agent().shell(script.replace("lockfs ", t.for_all_users(t.BUILD + "/lockfs") + " "))
 
 
 def jobs_and_manual_claims(one, two, three):
@@ -88,7 +88,7 @@ def jobs_and_manual_claims(one, two, three):
     sh(one, "lockfs break " + one.path("job"))
     t.ok(has(history(three), event="lost", mode="manual", holder="ops", node="node2", by_node="node1"),
          "the break of a manual claim is recorded")
-    t.ok(three.says("ops loses the manual claim"), "the log has the break of a manual claim")
+    t.ok(three.wait_for_log("ops loses the manual claim"), "the log has the break of a manual claim")
 
 
 def refusals(one, two, three):
@@ -113,7 +113,7 @@ def refusal_after_removal(one, two):
     writer = one.agent()
     for name, shown in ("gone.pid", "/gone.pid"), ("files/gone.pid", "/files"):
         fd = writer.open(one.path(name), os.O_WRONLY | os.O_CREAT)
-        two.eye().unlink(two.path(name))
+        two.shared_agent().unlink(two.path(name))
         t.fails("ESTALE", "writing one's PID into the removed " + name, writer.write, fd, b"%d\n" % writer.pid)
         t.ok(has(history(two), event="refused", cause="unlinked", path=shown, by_pid=str(writer.pid)),
              "the history has the refused write to the removed " + name)
@@ -126,7 +126,7 @@ def flood(one, three):
         return three.log().count("of user %d on node1 broke it" % uid)
     before, user = broken_by(0), one.agent()
     user.setuid(NOBODY)
-    for agent in [user] * 60 + [one.eye()]:
+    for agent in [user] * 60 + [one.shared_agent()]:
         agent.put(one.path("flood.pid"), "77", t.CLAIM)
         agent.break_lockfile(one.mount, one.path("flood.pid"))
     t.ok(t.comes_true(lambda: broken_by(0) > before), "a user's flood does not keep root's break from the log")
@@ -158,7 +158,7 @@ def reading(one, two):
     fd = reader.open(path, os.O_RDWR)
     reader.write(fd, b"after %s\n" % parse(whole)[-1]["seq"].encode())
     t.same(reader.pread(fd, 4096, 0), b"", "nothing comes behind the last event")
-    one.eye().rmdir(one.path("later"))
+    one.shared_agent().rmdir(one.path("later"))
     t.same([line["event"] for line in parse(reader.pread(fd, 4096, 0).decode())], ["rmdir"],
            "the next read has what another node has done since")
     t.fails("EINVAL", "writing a malformed `after` line to the history", reader.write, fd, b"after x\n")
@@ -187,7 +187,7 @@ def reboots(cluster, one, two, three):
     t.ok(t.comes_true(lambda: has(history(one), event="lost", path="/held", node="node3", cause="lease")),
          "the claim of a machine that has booted again is told as lost")
     for node in (one, three):
-        t.ok(node.says("on node3 loses the claim"), "the log of %s has that loss" % node.name)
+        t.ok(node.wait_for_log("on node3 loses the claim"), "the log of %s has that loss" % node.name)
     for node in (one, two, three):
         t.ok(history(node).startswith(before), node.name + " has the history after a rolling reboot")
     before = history(one)

@@ -16,7 +16,7 @@ GROWTH_KIB = 256 << 10
 
 
 def sh(node, line):
-    return node.eye().shell("PATH=%s:$PATH; cd %s && %s" % (os.path.dirname(t.LOCKFSD), node.mount, line))
+    return node.shared_agent().shell("PATH=%s:$PATH; cd %s && %s" % (os.path.dirname(t.LOCKFSD), node.mount, line))
 
 
 def refused(node, line, code, what):
@@ -40,7 +40,7 @@ def honest(voter, learner):
                 " && rmdir ci/own")
     t.same((result.returncode, result.stderr), (0, ""), "a learner makes, changes and removes a lock")
     t.fails("EPERM", "a learner cannot change the cluster's TTL", learner.put, "ttl 90", ".lockfs", "settings")
-    t.ok(learner.says("gets EPERM: a learner may not"), "the learner's log says why")
+    t.ok(learner.wait_for_log("gets EPERM: a learner may not"), "the learner's log says why")
     t.same(learner.cat("files", "data"), "precious\n", "a learner reads outside its path")
     t.ok("  only /ci\n" in voter.member()[1] and '"/ci"' in voter.member("--json")[1], "lockfs member shows the path")
     t.same(voter.member("add", "--only", "/" + "x" * 127)[0], 64, "--only takes no path of 128 bytes")
@@ -64,7 +64,7 @@ def hostile(voters, learner, holder, fds):
 
     learner.process.terminate()
     learner.wait()
-    before, tokens = guarded(voters[1]), [c.held(holder, fd) for fd in fds]
+    before, tokens = guarded(voters[1]), [c.token_or_errno(holder, fd) for fd in fds]
     memory, first = [resident_kib(node) for node in voters], applied()
     learner.program = HOSTILE
     learner.environment = {"SEED": str(c.seed()), "FORGED_PER_MS": os.environ.get("FORGED_PER_MS", "2")}
@@ -75,8 +75,8 @@ def hostile(voters, learner, holder, fds):
            "a voter takes a lock while the modified daemon runs")
     learner.kill()
     learner.process = None
-    t.same([node.lives() for node in voters], [True] * len(voters), "no voter has stopped")
-    t.same([c.held(holder, fd) for fd in fds], tokens, "no claim of a voter has ended")
+    t.same([node.is_alive() for node in voters], [True] * len(voters), "no voter has stopped")
+    t.same([c.token_or_errno(holder, fd) for fd in fds], tokens, "no claim of a voter has ended")
     t.same(guarded(voters[1]), before, "lockfile, settings, members, term and all outside its path are as before")
     growth = max(resident_kib(node) - kib for node, kib in zip(voters, memory))
     t.ok(growth < GROWTH_KIB, "the memory of a voter has grown by %d KiB at most" % growth)

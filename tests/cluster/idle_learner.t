@@ -13,7 +13,7 @@ TRIES = 10
 
 
 def wire_bytes(node):
-    with open("/proc/%d/net/dev" % node.init.pid_here) as file:
+    with open("/proc/%d/net/dev" % node.init.outer_pid) as file:
         fields = file.read().split("wire:")[1].split()
     return int(fields[0]) + int(fields[8])
 

@@ -82,7 +82,7 @@ def without_cluster(node):
     t.ok("'lockfs join JOIN_TOKEN'" in user.shell("cat " + reason).stdout, "any user can read what to do")
     t.same(user.shell("%s init --mount %s" % (t.for_all_users(LOCKFS), node.mount)).returncode, 77,
            "an ordinary user cannot begin the cluster")
-    t.ok(node.says("belongs to no cluster"), "the log says that the node belongs to no cluster")
+    t.ok(node.wait_for_log("belongs to no cluster"), "the log says that the node belongs to no cluster")
     for command in (["status", node.mount], ["ls", node.mount], ["member", "--mount", node.mount]):
         code, said = t.code_and_output([LOCKFS, *command])
         t.same((code, "no cluster" in said), (t.EXIT_REFUSED, True),
@@ -121,7 +121,7 @@ def init(node):
     t.same((token(node), node.process.poll()), (1, None), "the same daemon grants the first lock")
     code, said = node.lockfs("init")
     t.same((code, "already" in said), (t.EXIT_REFUSED, True), "a later lockfs init is refused")
-    code, said = node.lockfs("join", node.invite())
+    code, said = node.lockfs("join", node.new_join_token())
     t.same((code, "already" in said), (0, True), "a join of itself changes nothing")
     t.same(token(node.restart()), 2, "a restart goes on with the cluster")
 
@@ -135,13 +135,13 @@ def mistyped(join_token):
 def failed_joins(first, node):
     node.start()
     for name, join_token in (("an empty", ""), ("a malformed", "nonsense"),
-                             ("a mistyped", mistyped(first.invite("add", "--learner"))),
-                             ("an expired", first.invite("add", "--valid", "1ms"))):
+                             ("a mistyped", mistyped(first.new_join_token("add", "--learner"))),
+                             ("an expired", first.new_join_token("add", "--valid", "1ms"))):
         t.same(node.lockfs("join", join_token)[0], t.EXIT_REFUSED, "a join with %s join token fails" % name)
         refuses(node, "after %s join token" % name)
         t.same(t.cat(node.data + "/lock"), "", "after %s join token: the file 'lock' names no process" % name)
 
-    join_token = first.invite("add", "--learner")
+    join_token = first.new_join_token("add", "--learner")
     first.stop()
     code, said = node.lockfs("join", "--timeout", "200ms", join_token)
     t.same((code, "in time" in said), (t.EXIT_REFUSED, True), "a join that nobody answers gives up")
@@ -174,8 +174,8 @@ def own_cluster(first, node):
     """The machine has been a cluster by itself, as after an upgrade from an earlier package."""
     node.options.remove("--wait-for-cluster")
     node.start()
-    t.ok(node.says("starts a single-node cluster"), "lockfsd by hand begins a cluster, and says so")
-    join_token = first.invite("add", "--learner")
+    t.ok(node.wait_for_log("starts a single-node cluster"), "lockfsd by hand begins a cluster, and says so")
+    join_token = first.new_join_token("add", "--learner")
     os.mkdir(node.path("mine"))
     node.make_unlimited()
     fd = t.acquire(node.unlimited("x"))
@@ -209,19 +209,19 @@ def own_cluster(first, node):
 def removed(first, node):
     name = t.status(node)["node"]
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED), "a member is removed")
-    result = t.attempt(node, "--prepare", "init")
+    result = t.start_refused(node, "--prepare", "init")
     t.same((result.returncode, "--remove-guard" in result.stderr), (t.EXIT_REFUSED, True),
            "a removed member begins no cluster, and says how it could")
-    t.attempt(node, "--prepare", "leave")  # as `lockfs join` does where the service has ended
+    t.start_refused(node, "--prepare", "leave")  # as `lockfs join` does where the service has ended
     refuses(node.start("--wait-for-cluster"), "before it joins again")
-    t.same(node.lockfs("join", first.invite("add", "--learner"))[0], 0, "a removed member joins again")
+    t.same(node.lockfs("join", first.new_join_token("add", "--learner"))[0], 0, "a removed member joins again")
     excludes(first, node)
     node.stop()
 
 
 def by_hand(first):
     node = t.Node("--listen", free_address())
-    t.attempt(node, "--join", first.invite("add", "--valid", "1ms"))
+    t.start_refused(node, "--join", first.new_join_token("add", "--valid", "1ms"))
     t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "a failed lockfsd --join leaves the guard")
 
     node = Service().start()
@@ -231,7 +231,7 @@ def by_hand(first):
     node.stop()
     shutil.rmtree(node.data)
     for options in (["--wait-for-cluster"], ["--prepare", "init"]):
-        result = t.attempt(node, *options)
+        result = t.start_refused(node, *options)
         t.same((result.returncode, "disk may be lost" in result.stderr), (t.EXIT_REFUSED, True),
                "%s begins no cluster where data were lost" % options[0])
 

@@ -58,8 +58,8 @@ def _write_often(fd, count):
         os.pwrite(fd, b"x" * 4000, 0)
 
 
-t.ACTS.update(break_lockfile=t.break_lockfile, watch=_watch, heard=_heard, is_silent=_is_silent, cycle=_cycle,
-              write_often=_write_often, has_changed=_has_changed)
+t.AGENT_CALLS.update(break_lockfile=t.break_lockfile, watch=_watch, heard=_heard, is_silent=_is_silent, cycle=_cycle,
+                     write_often=_write_often, has_changed=_has_changed)
 
 
 class Pair:
@@ -84,7 +84,7 @@ class Pair:
 
 
 def announcers(node):
-    proc = "/proc/%d/root/proc/" % node.init.pid_here
+    proc = "/proc/%d/root/proc/" % node.init.outer_pid
     return [int(name) for name in os.listdir(proc) if name.isdigit() and
             t.outcome(t.cat, proc + name + "/cmdline").startswith("lockfsd: announcer")]
 
@@ -202,7 +202,7 @@ def many(pair):
 def live_restart(pair):
     watch = pair.make("files", "meanwhile")
     first = announcers(pair.here)
-    s.send(pair.here, pair.here.server(), signal.SIGSTOP)
+    s.send(pair.here, pair.here.worker(), signal.SIGSTOP)
     pair.other.unlink(pair.there.path("files", "meanwhile"))
     s.crash(pair.here)
     pair.hears(watch, REMOVED, "a removal during a live restart")

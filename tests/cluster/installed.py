@@ -79,7 +79,7 @@ def _type_line(master, line):
     return _until_prompt(master)
 
 
-t.ACTS.update(run_script=_run_script, open_terminal=_open_terminal, type_line=_type_line)
+t.AGENT_CALLS.update(run_script=_run_script, open_terminal=_open_terminal, type_line=_type_line)
 
 
 class Machine:

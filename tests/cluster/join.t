@@ -18,11 +18,11 @@ def stop_all(cluster):
 
 def listens(node):
     """Whether the port is in the state LISTEN. Connections of an earlier daemon stay listed for a minute."""
-    return ":%04X 00000000:0000 0A " % c.PORT in t.cat("/proc/%d/net/tcp" % node.init.pid_here)
+    return ":%04X 00000000:0000 0A " % c.PORT in t.cat("/proc/%d/net/tcp" % node.init.outer_pid)
 
 
 def refused(node, what, words, *options):
-    code, said = node.refused(*options)
+    code, said = node.start_refused(*options)
     t.same((code, words in said), (t.EXIT_REFUSED, True), what + " is refused")
 
 
@@ -36,9 +36,9 @@ def standard_input(node, line):
 
 def given_up(node, join_token, number):
     before = len(node.log())
-    with node.without_f():
+    with node.in_background():
         node.spawn("--join", join_token)
-    t.wait_until(lambda: "cannot be reached" in node.said(before))
+    t.wait_until(lambda: "cannot be reached" in node.log_since(before))
     node.process.send_signal(number)
     t.same((node.wait(), listens(node)), (-number, False),
            "%s to a start that waits also ends the daemon behind it" % number.name)
@@ -61,7 +61,7 @@ def second_node(cluster):
     given_up(two, join_token, signal.SIGINT)
     before = len(two.log())
     two.spawn("--join", join_token)
-    t.ok(t.comes_true(lambda: "cannot be reached" in two.said(before)),
+    t.ok(t.comes_true(lambda: "cannot be reached" in two.log_since(before)),
          "a new node waits for the first")
     t.ok(join_token[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
          "the secret of a join token is not in the daemon's command line")
@@ -82,9 +82,9 @@ def second_node(cluster):
 def third_node(cluster, used):
     one, _, three = cluster
     three.start(*c.QUICK)
-    foreign = used.split("/")[0] + "/" + three.invite().split("/", 1)[1]
+    foreign = used.split("/")[0] + "/" + three.new_join_token().split("/", 1)[1]
     three.stop()
-    good = one.invite()
+    good = one.new_join_token()
     files = sorted(os.listdir(three.data))
     refused(three, "a data directory of another cluster", "another cluster", "--join", good)
     t.same(sorted(os.listdir(three.data)), files, "a refused data directory is left unchanged")
@@ -108,19 +108,19 @@ def third_node(cluster, used):
 def stopped_as_it_starts(node):
     """The daemon gets SIGTERM while it waits for the other nodes, or has just given that up."""
     before = len(node.log())
-    with node.without_f():
+    with node.in_background():
         node.spawn()
     t.wait_until(lambda: listens(node))
-    node.init.run("sh", "-c", "kill %d" % node.server())
+    node.init.run("sh", "-c", "kill %d" % node.worker())
     code = node.wait()
-    t.ok(code == t.EXIT_REFUSED or " serves " in node.said(before), "a start that never served does not exit with 0")
+    t.ok(code == t.EXIT_REFUSED or " serves " in node.log_since(before), "a start that never served does not exit with 0")
     t.wait_until(lambda: not listens(node))
 
 
 def starts_again(cluster):
     """No node needs an option to start again, and the locks are still there."""
     one, two, three = cluster
-    one.eye().mkdir(one.path("kept"))
+    one.shared_agent().mkdir(one.path("kept"))
     a = two.agent()
     number = a.token_of(a.acquire(two.path("kept", "x")))
     a.kill()
@@ -173,7 +173,7 @@ def was_away():
     cluster.wait_ready(one, two)
     four.name = two.name
     refused(four, "a wrong option, after the join token is used,", "has joined the cluster anyway",
-            "--join", one.invite("replace", two.name), "--ttl", "20")
+            "--join", one.new_join_token("replace", two.name), "--ttl", "20")
     four.start()
     t.same(two.wait(), t.EXIT_REMOVED, "a voter is replaced while another one is away")
     cluster.wait_ready(four)

@@ -39,10 +39,10 @@ def remove_in_absence(voter, node, name):
 
 
 def removed(voter):
-    node = ephemeral(voter, "job", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node = ephemeral(voter, "job", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     t.put(node.data + "/snapshot-monday", "precious", t.PLAIN)
     remove_in_absence(voter, node, "job")
-    t.ok(node.says("starting over, to join again") and grants(node), "a machine that was removed joins anew")
+    t.ok(node.wait_for_log("starting over, to join again") and grants(node), "a machine that was removed joins anew")
     t.same(t.outcome(t.cat, node.data + "/snapshot-monday"), "precious", "a foreign file in the data directory stays")
     node.stop()
 
@@ -59,7 +59,7 @@ def snapshot(voter):
 
 def rolled_back(voter):
     """A clone has run while the machine stood still."""
-    node = ephemeral(voter, "back", voter.invite("add", "--learner"))
+    node = ephemeral(voter, "back", voter.new_join_token("add", "--learner"))
     clone = t.Node()
     node.pause()
     shutil.copytree(node.data, clone.data, dirs_exist_ok=True)
@@ -70,23 +70,23 @@ def rolled_back(voter):
     clone.stop()
     snapshot(voter)
     node.resume()
-    t.ok(node.says("is retired") and grants(node), "a learner that a clone has overtaken replaces itself")
+    t.ok(node.wait_for_log("is retired") and grants(node), "a learner that a clone has overtaken replaces itself")
     node.stop()
 
 
 def unwritable(voter):
-    node = ephemeral(voter, "stuck", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node = ephemeral(voter, "stuck", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     node.stop()
     t.wait_until(lambda: "stuck" not in roles(voter))
     before = set(roles(voter))
     os.mkdir(node.data + "/cluster.new")  # so that no file gets this name
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same((result.returncode, "cannot be written" in result.stderr, set(roles(voter)) - before),
            (t.EXIT_REFUSED, True, set()), "a machine that cannot write its file 'cluster' does not become a member")
 
 
 def alone(voter):
-    node = ephemeral(voter, "alone", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node = ephemeral(voter, "alone", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     node.stop()
     t.wait_until(lambda: "alone" not in roles(voter))
     node.alone = t.unsupervised("such a daemon has to start over by itself")
@@ -107,7 +107,7 @@ def alone(voter):
 
 def leaves_late(voter):
     """The voter receives the request to leave only when the machine is back."""
-    node = ephemeral(voter, "late", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node = ephemeral(voter, "late", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     voter.pause()
     node.stop()
     node.start()

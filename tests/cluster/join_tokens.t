@@ -12,10 +12,10 @@ def addresses(join_token):
 def several_voters(cluster):
     one, two, three, spare, late = cluster
     cluster.start(one, two, three)
-    join_token = three.invite()
+    join_token = three.new_join_token()
     t.same(addresses(join_token), ["%s:%d" % (node.address(), c.PORT) for node in (three, one, two)],
            "a join token names all voters")
-    by_name = three.invite("add", "--learner", "--address", "locks.test")
+    by_name = three.new_join_token("add", "--learner", "--address", "locks.test")
     t.same((addresses(by_name)[0], three.members()["node3"][3]), ("locks.test:%d" % c.PORT, addresses(join_token)[0]),
            "the name of --address comes first in a join token, and does not become the voter's address")
     three.kill()
@@ -40,7 +40,7 @@ def ipv6_alone(cluster):
         node.init.run("ip", "address", "add", "fd00::%d/64" % node.number, "dev", "wire", "nodad")
     cluster.start()
     one = cluster.nodes[0]
-    t.same(addresses(one.invite()), ["[fd00::%d]:%d" % (node.number, c.PORT) for node in cluster],
+    t.same(addresses(one.new_join_token()), ["[fd00::%d]:%d" % (node.number, c.PORT) for node in cluster],
            "three machines without IPv4 vote, and invite to their IPv6 addresses")
     t.ok("lockfs join '[" in one.member("add")[1], "a join token with IPv6 addresses is quoted for the shell")
 

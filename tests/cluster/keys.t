@@ -19,7 +19,7 @@ def kept_out(cluster, odd):
     t.ok(t.comes_true(lambda: words in others[0].member()[1]), "lockfs member says that a node has another key")
     t.ok(t.comes_true(lambda: logs(odd, "has another key")),
          "a node with the old key logs that the others have another key")
-    t.same(c.tries(odd.eye(), odd.path("x")), "ETIMEDOUT", "a node with the old key grants nothing")
+    t.same(c.try_acquire(odd.shared_agent(), odd.path("x")), "ETIMEDOUT", "a node with the old key grants nothing")
 
 
 def not_while_one_leaves(one, two):
@@ -36,7 +36,7 @@ def test():
     one.make_unlimited()
     holder = two.agent()
     fd = holder.acquire(two.unlimited("held"))
-    early = one.invite()
+    early = one.new_join_token()
     t.ok(any(one.member("add")[0] for _ in range(100)), "the number of open join tokens is limited")
     t.same(two.member("rekey")[0], 0, "any voter makes a new key")
     t.ok(t.comes_true(lambda: all(logs(node, "has a new key") for node in cluster)),
@@ -51,12 +51,12 @@ def test():
     kept_out(cluster, odd)
     odd.stop()
     shutil.rmtree(odd.data)
-    code, said = odd.refused("--join", early)
+    code, said = odd.start_refused("--join", early)
     t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "a join token from before a rekey is refused")
     t.same(one.member("add")[0], 0, "a rekey frees the places of the open join tokens")
-    odd.start("--join", one.invite("replace", odd.name))
+    odd.start("--join", one.new_join_token("replace", odd.name))
     t.ok(t.comes_true(odd.serves), "a node with the old key comes back by a new join token")
-    t.ok(isinstance(c.held(holder, fd), int), "a claim outlasts two changes of the key")
+    t.ok(isinstance(c.token_or_errno(holder, fd), int), "a claim outlasts two changes of the key")
     t.wait_until(lambda: len(one.voters()) == len(one.members()) == 3, 60)
     t.wait_until(lambda: all(row[2] in ("self", "up") for row in one.members().values()), 60)
     not_while_one_leaves(one, two)

@@ -43,12 +43,12 @@ def lock_bytes(path):
     return fd
 
 
-t.ACTS.update(lock_bytes=lock_bytes)
+t.AGENT_CALLS.update(lock_bytes=lock_bytes)
 
 
 def tool(node, program, *arguments):
     """What the tool prints. It must succeed."""
-    code, output = node.eye().code_and_output([program, *arguments])
+    code, output = node.shared_agent().code_and_output([program, *arguments])
     if code != 0:
         raise RuntimeError("lockfs %s exits with %d: %s" % (arguments[0], code, output))
     return output
@@ -80,7 +80,7 @@ class Programs:
         self.scripts = {name: f.Job(node, "%s-%s" % (node.name, name), script) for name, script in scripts.items()}
 
     def are_undisturbed(self):
-        return (all(c.held(self.holder, fd) == token for fd, token in self.tokens.items()) and
+        return (all(c.token_or_errno(self.holder, fd) == token for fd, token in self.tokens.items()) and
                 all(self.holder.fstat(fd).st_ino == inode for fd, inode in self.inodes.items()) and
                 not self.holder.signals_seen() and not self.waiter.ready() and
                 all(script.state() == "runs" for script in self.scripts.values()) and
@@ -89,9 +89,9 @@ class Programs:
     def end_scripts(self):
         for script in self.scripts.values():
             s.send(self.node, script.pid, signal.SIGKILL)
-        self.node.eye().unlink(self.path("script.lock"))
+        self.node.shared_agent().unlink(self.path("script.lock"))
         jobs = [NEW_TOOL, "jobs", "--mount", self.node.mount, self.node.name + "-nightly"]
-        t.ok(t.comes_true(lambda: re.search(r"^1 run .*\nLast success: \d", self.node.eye().code_and_output(jobs)[1], re.M)),
+        t.ok(t.comes_true(lambda: re.search(r"^1 run .*\nLast success: \d", self.node.shared_agent().code_and_output(jobs)[1], re.M)),
              "the job that has run on node %d all through the upgrade is recorded as one success" % self.node.number)
 
     def release(self):
@@ -112,8 +112,8 @@ def renew_by_token(cluster, node):
     node whether it has applied the renewal."""
     learner = cluster.nodes[-1]
     token = tool(learner, NEW_TOOL, "lock", "--holder", "pipeline", "--reason", "taken", learner.path("deploy")).strip()
-    code, output = node.eye().code_and_output([NEW_TOOL, "lock", "--renew", "--token", token, "--reason", "renewed",
-                                               node.path("deploy")])
+    code, output = node.shared_agent().code_and_output([NEW_TOOL, "lock", "--renew", "--token", token, "--reason", "renewed",
+                                                        node.path("deploy")])
     applied = ["reason=renewed" in each.cat("holders") for each in cluster]
     tool(node, NEW_TOOL, "unlock", "--token", token, node.path("deploy"))
     return code, output, applied
@@ -146,7 +146,7 @@ def upgrade(cluster, programs, old_tool):
         after = "after the upgrade of node %d, " % node.number
         t.ok(all(each.are_undisturbed() for each in programs), after + "all holders hold and all waiters wait")
         t.same([holders(each) for each in cluster], [before] * 4, after + "all nodes list the same holders")
-        t.same([c.tries(each.eye(), each.path(node.name + "-directory", "other")) for each in cluster],
+        t.same([c.try_acquire(each.shared_agent(), each.path(node.name + "-directory", "other")) for each in cluster],
                ["EEXIST"] * 4, after + "the lock that is held there excludes callers on all nodes")
         tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
                   for each in cluster for program in (old_tool, NEW_TOOL)]
@@ -166,10 +166,10 @@ def fencing(cluster, programs):
     programs.pop().release()
     job = f.Job(learner, "fenced")
     cluster.isolate(learner)
-    t.ok(f.become("paused", job), "a holder that has begun after the upgrade is paused when its machine is cut off")
+    t.ok(f.reach_state("paused", job), "a holder that has begun after the upgrade is paused when its machine is cut off")
     tool(others[0], NEW_TOOL, "run", others[0].path("fenced"), "true")
     cluster.heal()
-    t.ok(f.become("ended", job), "the paused holder is killed, since its lock is gone")
+    t.ok(f.reach_state("ended", job), "the paused holder is killed, since its lock is gone")
     t.ok(all(each.are_undisturbed() for each in programs), "the holders of the release outlast a lease after the upgrade")
 
 
@@ -190,26 +190,26 @@ def restart_all(cluster):
 
 
 def upgrade_while_stopped(old_daemon):
-    node = s.Lone("--snapshot-log-bytes", "1024")
+    node = s.SingleNode("--snapshot-log-bytes", "1024")
     s.install(node, old_daemon)
     node.start()
     names = ["lock%d" % number for number in range(100)]
     for name in names:
-        node.eye().mkdir(node.path(name))
+        node.shared_agent().mkdir(node.path(name))
     t.ok(t.comes_true(lambda: "lockfs_snapshots_total 0" not in node.cat(".lockfs", "metrics")),
          "the release makes a snapshot")
-    node.eye().mkdir(node.path("in-the-log"))
+    node.shared_agent().mkdir(node.path("in-the-log"))
     node.stop()
     s.install(node, t.LOCKFSD)
     node.spawn()
-    t.wait_until(lambda: s.starts(node) == 2)
+    t.wait_until(lambda: s.worker_starts(node) == 2)
     t.same(set(names + ["in-the-log"]) - set(node.ls()), set(),
            "this tree reads the snapshot and the log of the release")
 
 
 def unlink_after_upgrade(old_daemon):
     """Release 0.11.0 did not record who may unlink a claim, so its claims keep their old rule."""
-    node = s.Lone()
+    node = s.SingleNode()
     s.install(node, old_daemon)
     node.start()
     if node.state()["format"] != "15":
@@ -271,23 +271,23 @@ def copies_while_mixed(old_daemon):
     before = v.member_id(moved)
     moved.stop()
     v.copy_files(moved.data, moved)
-    moved.start().says("upgrade its lockfsd")
+    moved.start().wait_for_log("upgrade its lockfsd")
     s.install(moved, t.LOCKFSD)
     s.reload(moved)
     t.ok(v.serves(moved) and v.member_id(moved) > before and v.has_members(old, *cluster),
          "a copy that was waiting under the release gets a new id after a reload, beside a voter of the release")
-    t.ok(f.become("runs", job), "a holder keeps its lock through a move in a mixed cluster")
+    t.ok(f.reach_state("runs", job), "a holder keeps its lock through a move in a mixed cluster")
     old.kill()
     moved.kill()
     first.kill()
     cluster.always = ("--op-timeout", "2")
     v.recover(first.start())
     t.wait_until(lambda: first.state()["format"] != "15")
-    t.same(old.refused()[0], t.EXIT_REMOVED, "a voter of the release stops when it returns after a recovery")
+    t.same(old.start_refused()[0], t.EXIT_REMOVED, "a voter of the release stops when it returns after a recovery")
 
 
 def refusals(old_daemon):
-    old = s.Lone()
+    old = s.SingleNode()
     s.install(old, old_daemon)
     old.start()
     holder = old.agent()
@@ -295,7 +295,7 @@ def refusals(old_daemon):
     token = holder.token_of(fd)
     s.install(old, t.LOCKFSD)
     t.ok(s.reload(old) != 0 and "lockfs backup FILE" in old.log(), "a reload from the release is refused, with advice")
-    t.same(c.held(holder, fd), token, "the release keeps its locks after the refused reload")
+    t.same(c.token_or_errno(holder, fd), token, "the release keeps its locks after the refused reload")
     holder.kill()
     old.stop()
     files = lambda: {name: os.stat(old.data + "/" + name).st_mtime_ns for name in os.listdir(old.data)}
@@ -318,7 +318,7 @@ def refusals(old_daemon):
 
 
 def restore(old_tool, old_daemon):
-    old = s.Lone()
+    old = s.SingleNode()
     s.install(old, old_daemon)
     old.start("--fence", "on")
     Programs(old, old_tool)
@@ -328,7 +328,7 @@ def restore(old_tool, old_daemon):
     last_token = next_token(old, old_tool)
     old.die()
 
-    new = s.Lone().start("--restore", backup, "--others-stopped")
+    new = s.SingleNode().start("--restore", backup, "--others-stopped")
     t.ok(old.name + "-directory" in new.ls(), "this tree restores the locks of a backup that the release wrote")
     t.same(new.cat(old.name + "-text"), "content", "this tree restores the files of that backup")
     job = old.name + "-job.lock"

@@ -72,7 +72,7 @@ def wearing_out(impostor, voter, learner):
     before_kib, before_log = voter.rss_kib(), len(voter.log().splitlines())
     connection = impostor.connect()
     connection.send(struct.pack("<II", 100000, 0))
-    t.ok(voter.says("a frame is too long"), "a learner cannot make a voter wait for a long frame")
+    t.ok(voter.wait_for_log("a frame is too long"), "a learner cannot make a voter wait for a long frame")
     connection.close()
 
     def flood():
@@ -149,8 +149,8 @@ def test():
     *voters, learner = [t.Node("--unguarded", "--listen", address(n)) for n in range(1, 5)]
     first = voters[0].start(*SETTINGS).make_unlimited()
     for node in voters[1:]:
-        node.start("--join", first.invite())
-    join_token = first.invite("add", "--learner", "--uses", "9")
+        node.start("--join", first.new_join_token())
+    join_token = first.new_join_token("add", "--learner", "--uses", "9")
     learner.start("--join", join_token)
     t.wait_until(lambda: first.cat(".lockfs", "members").count(" voter ") == 3, 60)
     held = t.eventually(t.acquire, learner.unlimited("held"))

@@ -46,12 +46,12 @@ def test():
              for n in range(VOTERS + LEARNERS + 1)]
     voters, learners, late = nodes[:VOTERS], nodes[VOTERS:-1], nodes[-1]
     first = voters[0].start(*SETTINGS).make_unlimited()
-    join_token = first.invite("add", "--learner", "--uses", str(LEARNERS))
+    join_token = first.new_join_token("add", "--learner", "--uses", str(LEARNERS))
     began = time.monotonic()
     join(learners, join_token)
     t.note("%d learners have joined in %.1f s" % (LEARNERS, time.monotonic() - began))
-    t.ok("used up" in t.attempt(late, "--join", join_token).stderr, "a join token is refused after its last use")
-    join(voters[1:], first.invite("add", "--uses", "2"))
+    t.ok("used up" in t.start_refused(late, "--join", join_token).stderr, "a join token is refused after its last use")
+    join(voters[1:], first.new_join_token("add", "--uses", "2"))
     expected = ["voter"] + ["learner"] * LEARNERS + ["voter"] * 2
     t.ok(t.comes_true(lambda: all(roles(node) == expected for node in nodes[:-1]), 120),
          "all members list %d learners, and the voters that came after them" % LEARNERS)

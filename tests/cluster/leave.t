@@ -80,15 +80,15 @@ def rolled_back(cluster, voter, node, clone):
 
     holder = node.agent()
     fd = holder.acquire(node.unlimited("held"))
-    number = c.held(holder, fd)
+    number = c.token_or_errno(holder, fd)
     t.wait_until(lambda: voter.members()[node.name][2] == "up")
     shutil.copytree(node.data + ".saved", clone.data, dirs_exist_ok=True)
     os.unlink(clone.data + "/original")
-    clone.begun = True
-    code, said = clone.refused(timeout_s=60)
+    clone.has_started = True
+    code, said = clone.start_refused(timeout_s=60)
     t.same((code, "still running on another machine" in said), (t.EXIT_REMOVED, True),
            "an old clone of a learner that runs is stopped, even with the same boot ID")
-    t.same(c.held(holder, fd), number, "a learner keeps its claim when its clone is refused")
+    t.same(c.token_or_errno(holder, fd), number, "a learner keeps its claim when its clone is refused")
     holder.close(fd)
     shutil.rmtree(clone.data)
 

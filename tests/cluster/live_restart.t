@@ -94,13 +94,13 @@ class Programs:
 
 
 programs = Programs()
-t.ACTS.update(begin_programs=programs.begin, changed=programs.changed, end_programs=programs.end)
+t.AGENT_CALLS.update(begin_programs=programs.begin, changed=programs.changed, end_programs=programs.end)
 
 
 def leave(node):
-    before = s.starts(node)
-    s.send(node, node.server(), signal.SIGUSR1)
-    return t.comes_true(lambda: s.starts(node) > before)
+    before = s.worker_starts(node)
+    s.send(node, node.worker(), signal.SIGUSR1)
+    return t.comes_true(lambda: s.worker_starts(node) > before)
 
 
 def restarts(node, agent, role, take_role):
@@ -117,7 +117,7 @@ def restarts(node, agent, role, take_role):
 
 
 def upgrade(node, agent):
-    s.install(node, s.AHEAD)
+    s.install(node, s.LOCKFSD_AHEAD)
     t.same((s.reload(node), agent.changed()), (0, (0, 0)), "a build with another layout takes over")
     t.ok(s.crash(node) and agent.changed() == (0, 0), "a build with another layout survives its own crash")
     s.install(node, t.LOCKFSD)
@@ -141,7 +141,7 @@ def under_load(node, roles, then=lambda node, agent: None):
 
 def test():
     random.seed(c.seed())
-    under_load(s.Lone().start(), {"alone": lambda: None})
+    under_load(s.SingleNode().start(), {"alone": lambda: None})
 
     cluster = s.cluster("--ttl", "60s", "--election-ms", str(200 * t.SLOW), "--heartbeat-ms", "40")
     node, other, _ = cluster.nodes
@@ -149,7 +149,7 @@ def test():
     def lead(leader):
         command = "%s/lockfs member --mount %s lead %s" % (t.BUILD, other.mount, leader.name)
         if not t.comes_true(lambda: leader.state()["role"] == "leader" or
-                            other.eye().shell(command).returncode == 0, 60):
+                            other.shared_agent().shell(command).returncode == 0, 60):
             raise RuntimeError(leader.name + " does not become the leader")
     under_load(node, {"follower": lambda: lead(other), "leader": lambda: lead(node)}, upgrade)
     c.check_equal(cluster)

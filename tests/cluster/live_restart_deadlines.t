@@ -41,11 +41,11 @@ def check(node, sender, lose):
 
 def signal_rights():
     """Server and supervisor send the signal at a loss only where the user who asked for it could."""
-    node = s.Lone(environment=s.stallable("rights")).start().make_unlimited()
+    node = s.SingleNode(environment=s.stallable("rights")).start().make_unlimited()
 
     def force(names):
         for name in names:
-            node.eye().force(node.unlimited(name))
+            node.shared_agent().force(node.unlimited(name))
 
     def kill_workers(_):
         kill = s.stall(node)
@@ -68,7 +68,7 @@ def hold(node, *names):
 
 
 def make_short_lock(node, name):
-    node.eye().mkdir(node.path(name))
+    node.shared_agent().mkdir(node.path(name))
     node.put("%ds\n" % SHORT_S, name, ".ttl")
 
 
@@ -76,18 +76,18 @@ def stopped_worker(node):
     make_short_lock(node, "short")
     (long, long_fd), (short, short_fd) = hold(node, t.UNLIMITED, "long"), hold(node, "short", "a")
     s.stall(node)
-    s.send(node, node.server(), signal.SIGSTOP)
+    s.send(node, node.worker(), signal.SIGSTOP)
     t.ok(t.comes_true(short.signals_seen), "a holder gets its signal while no worker makes a step")
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.fails("ESTALE", "the next worker's answer to a holder that the supervisor has signalled",
             short.token_of, short_fd)
     t.same(len(short.signals_seen()), 1, "the next worker does not repeat the supervisor's signal")
-    t.ok(isinstance(c.held(long, long_fd), int) and not long.signals_seen(), "a claim with a longer lease is still held")
+    t.ok(isinstance(c.token_or_errno(long, long_fd), int) and not long.signals_seen(), "a claim with a longer lease is still held")
 
 
 def death_before_the_signal(node, other):
     agent, fd = hold(node, t.UNLIMITED, "forced")
-    flag, server = node.environment["LOCKFS_TEST_FLAG"], str(node.server())
+    flag, server = node.environment["LOCKFS_TEST_FLAG"], str(node.worker())
     kill = s.stall(node)
     agent.poll_loss(fd, 100)  # the worker will die as it wakes this poller, which comes before the signal
     t.put(node.environment["LOCKFS_TEST_POINTS"], "x", t.PLAIN)
@@ -101,7 +101,7 @@ def death_before_the_signal(node, other):
 def new_key(node, other):
     agent = node.agent()
     fd = agent.open(node.path(".lockfs", "members"), os.O_RDWR)
-    server = other.server()
+    server = other.worker()
     s.send(other, server, signal.SIGSTOP)  # its confirmation is waited for
     agent.write(fd, b"rekey\n")
     s.crash(node)
@@ -133,34 +133,34 @@ def successor_without_supervisor(cluster, node):
 def crash_loop():
     """Some kernels make /proc/PID/stat wait for a process in execve(2), which may be waiting for this mount."""
     flag = t.base() + "/stalled-stat.flag"
-    node = s.Lone(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=flag)).start().make_unlimited()
+    node = s.SingleNode(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=flag)).start().make_unlimited()
     stalled, _ = hold(node, t.UNLIMITED, "stalled")
     agent, fd = hold(node, t.UNLIMITED, "held")
     t.put(flag, "/proc/%d/stat" % stalled.pid, t.PLAIN)
-    while s.starts(node) < 60 and node.lives():
-        before = s.starts(node)
+    while s.worker_starts(node) < 60 and node.is_alive():
+        before = s.worker_starts(node)
         for _ in range(2):  # by the second answer, the supervisor knows of the first
             agent.token_of(fd)
-        s.send(node, node.server(), signal.SIGALRM)  # like a failed assertion, without a core dump
-        t.wait_until(lambda: s.starts(node) > before or not node.lives())
-    t.ok(not node.lives() and s.starts(node) >= 20 and t.comes_true(agent.signals_seen),
+        s.send(node, node.worker(), signal.SIGALRM)  # like a failed assertion, without a core dump
+        t.wait_until(lambda: s.worker_starts(node) > before or not node.is_alive())
+    t.ok(not node.is_alive() and s.worker_starts(node) >= 20 and t.comes_true(agent.signals_seen),
          "workers that answer and then crash are not started for ever")
     t.ok(t.comes_true(stalled.signals_seen), "a holder whose /proc/PID/stat hangs gets its signal")
 
 
 def wrong_options_and_no_worker():
     """A stopped supervisor stands in for the store of systemd."""
-    node = s.Lone().start().make_unlimited()
+    node = s.SingleNode().start().make_unlimited()
     agent, fd = hold(node, t.UNLIMITED, "held")
     supervisor = min(node.processes())
     files = "/proc/%d/fd/" % node.process.pid
     record = next(name for name in os.listdir(files) if "supervision" in t.outcome(os.readlink, files + name))
     start = "LISTEN_PID=$$ LISTEN_FDNAMES=record exec %s --nonsense 3<>/proc/%d/fd/%s" % (t.LOCKFSD, supervisor, record)
     t.suspend(node.process.pid)
-    node.eye().shell(start)
+    node.shared_agent().shell(start)
     t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the worker lives")
-    s.send(node, node.server(), signal.SIGKILL)
-    t.ok(t.comes_true(lambda: node.eye().shell(start) and agent.signals_seen()),
+    s.send(node, node.worker(), signal.SIGKILL)
+    t.ok(t.comes_true(lambda: node.shared_agent().shell(start) and agent.signals_seen()),
          "a restart with wrong options and no worker signals the holder")
     t.same(node.is_up(), False, "a restart with wrong options and no worker gives the mount up")
     node.die()

@@ -25,14 +25,14 @@ def stop_listening(pid):
                     copy.shutdown(socket.SHUT_RDWR)
 
 
-t.ACTS.update(listen=lambda host, port: socket.create_server((host, port)).detach(), stop_listening=stop_listening)
+t.AGENT_CALLS.update(listen=lambda host, port: socket.create_server((host, port)).detach(), stop_listening=stop_listening)
 
 
 def go_on(node):
     """Lets a stalled worker run. Returns whether it serves."""
-    before = s.starts(node)
+    before = s.worker_starts(node)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    return t.comes_true(lambda: s.starts(node) > before)
+    return t.comes_true(lambda: s.worker_starts(node) > before)
 
 
 class Holder:
@@ -43,13 +43,13 @@ class Holder:
         self.token = self.agent.token_of(self.fd)
 
     def holds(self):
-        return c.held(self.agent, self.fd) == self.token
+        return c.token_or_errno(self.agent, self.fd) == self.token
 
 
 def check_port_is_kept(node, holder, when, begin_gap=None, gap_s=0):
     stranger = node.agent()
     stranger.setuid(65534)
-    server = str(node.server())
+    server = str(node.worker())
     kill = s.stall(node)
     (begin_gap or kill)()
     t.wait_until(lambda: t.cat(node.environment["LOCKFS_TEST_FLAG"]) not in ("", server))
@@ -62,15 +62,15 @@ def check_port_is_kept(node, holder, when, begin_gap=None, gap_s=0):
 def replace_supervisor(node):
     """Returns when the new one waits for events."""
     node.process.kill()
-    node.says("the supervisor has died")
+    node.wait_for_log("the supervisor has died")
     new = re.search(r"process (\d+) takes its place", node.log())[1]
-    proc = "/proc/%d/root/proc/%s/" % (node.init.pid_here, new)
+    proc = "/proc/%d/root/proc/%s/" % (node.init.outer_pid, new)
     t.wait_until(lambda: any("signalfd" in t.outcome(os.readlink, proc + "fd/" + name)
                              for name in os.listdir(proc + "fd")) and "(sleeping)" in t.cat(proc + "status"))
 
 
 def crashes_and_reloads():
-    node = s.Lone("--listen", "0.0.0.0:%d" % c.PORT, environment=s.stallable("crashes")).start()
+    node = s.SingleNode("--listen", "0.0.0.0:%d" % c.PORT, environment=s.stallable("crashes")).start()
     holder = Holder(node)
     check_port_is_kept(node, holder, "after a crash")
     check_port_is_kept(node, holder, "in a reload", lambda: node.process.send_signal(signal.SIGUSR2))
@@ -81,7 +81,7 @@ def crashes_and_reloads():
 
 def listens_later():
     for name in ("first", "second"):
-        node = s.Lone(environment=s.stallable(name)).start()
+        node = s.SingleNode(environment=s.stallable(name)).start()
         holder = Holder(node)
         if name == "second":
             replace_supervisor(node)
@@ -91,7 +91,7 @@ def listens_later():
 
 
 def name_has_another_address():
-    node = s.Lone("--listen", "moving:%d" % c.PORT)
+    node = s.SingleNode("--listen", "moving:%d" % c.PORT)
     hosts = node.home + "/hosts"
     t.put(hosts, "127.0.0.2 moving\n", t.PLAIN)
     node.init.run("mount", "--bind", hosts, "/etc/hosts")
@@ -99,7 +99,7 @@ def name_has_another_address():
     for host in ("0.0.0.0", "127.0.0.3"):
         t.put(hosts, host + " moving\n", t.PLAIN | os.O_TRUNC)
         t.ok(s.crash(node) and holder.holds(), "the name in --listen now stands for " + host)
-    node.says("on 127.0.0.3:%d" % c.PORT)
+    node.wait_for_log("on 127.0.0.3:%d" % c.PORT)
     t.fails("EADDRINUSE", "listening on the worker's new address", holder.agent.listen, "127.0.0.3", c.PORT)
     t.ok(t.comes_true(lambda: isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int)),
          "the worker has freed its first address")
@@ -107,7 +107,7 @@ def name_has_another_address():
 
 
 def ports_in_use():
-    node = s.Lone("--listen", "127.0.0.1:7199", "--metrics-listen", "7198", environment=s.stallable("use")).start()
+    node = s.SingleNode("--listen", "127.0.0.1:7199", "--metrics-listen", "7198", environment=s.stallable("use")).start()
     holder = Holder(node)
     stranger = node.agent()
     s.stall(node)()
@@ -117,7 +117,7 @@ def ports_in_use():
     stranger.stop_listening(node.process.number)
     listener = stranger.listen("127.0.0.1", 7199)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    node.says("cannot listen")
+    node.wait_for_log("cannot listen")
     stranger.close(listener)
     t.ok(holder.holds(), "a worker waits for a port that was not kept")
     node.die()

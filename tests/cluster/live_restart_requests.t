@@ -32,12 +32,12 @@ def work(lock):
     return text, grants
 
 
-t.ACTS.update(work=work)
+t.AGENT_CALLS.update(work=work)
 
 
 def every_point():
     points = t.base() + "/points"
-    node = s.Lone("--op-timeout", "60s", environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
+    node = s.SingleNode("--op-timeout", "60s", environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
     node.make_unlimited()
     agent = node.agent()
     held = agent.acquire(node.unlimited("held"))
@@ -49,27 +49,27 @@ def every_point():
         if os.path.getsize(points) == 0:
             agent.write(held, b"x")  # this worker is of use, so its death is not one of three in a row
     os.unlink(points)
-    t.ok(s.starts(node) > 40, "workers have died at %d points" % (len(results) - 1))
+    t.ok(s.worker_starts(node) > 40, "workers have died at %d points" % (len(results) - 1))
     t.same(set(results), {(b"once", 1)}, "each call takes effect once, wherever its worker dies")
 
     agent.write(held, b"x")
     t.fails("EIO", "a request of which two workers die fails", agent.stat, node.path("poison"))
-    t.ok(node.says("two workers crashed on the same request"), "the log says that two workers have died of one request")
+    t.ok(node.wait_for_log("two workers crashed on the same request"), "the log says that two workers have died of one request")
     t.same(agent.token_of(held), token, "a claim outlives the deaths of workers at all points")
 
 
 def is_in(agent, function):
-    return t.wait_until(lambda: function in t.cat("/proc/%d/wchan" % agent.pid_here))
+    return t.wait_until(lambda: function in t.cat("/proc/%d/wchan" % agent.outer_pid))
 
 
 def together(node, calls, points=None, count=0):
     """Makes the calls while the worker stands still, so that it reads them as one group. Returns
     their outcomes. The worker dies at the point with the number `count`."""
-    server = node.server()
+    server = node.worker()
     s.send(node, server, signal.SIGSTOP)
     for agent, *call in calls:
         agent.begin(*call)
-        t.wait_until(lambda: re.search("fuse|request", t.cat("/proc/%d/wchan" % agent.pid_here)))
+        t.wait_until(lambda: re.search("fuse|request", t.cat("/proc/%d/wchan" % agent.outer_pid)))
     if points:
         t.put(points, "x" * count, t.PLAIN | os.O_TRUNC)
     s.send(node, server, signal.SIGCONT)
@@ -78,8 +78,8 @@ def together(node, calls, points=None, count=0):
 
 def groups():
     points = t.base() + "/group_points"
-    node = s.Lone("--op-timeout", "60s", "--ttl", "600s",
-                  environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
+    node = s.SingleNode("--op-timeout", "60s", "--ttl", "600s",
+                        environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
     node.make_unlimited()
     agents = [node.agent() for _ in range(4)]
     flags = os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_APPEND
@@ -91,7 +91,7 @@ def groups():
             agents[0].token_of(fds[0])  # the next worker has taken over, and is of use
         rounds.append(together(node, appends, points, len(rounds) + 1))
     os.unlink(points)
-    t.ok(s.starts(node) > 3 * len(agents), "workers have died at %d points of a group" % (len(rounds) - 1))
+    t.ok(s.worker_starts(node) > 3 * len(agents), "workers have died at %d points of a group" % (len(rounds) - 1))
     t.same({result for results in rounds for result in results}, {1}, "each call of a group gets its answer")
     t.same({len(node.cat(t.UNLIMITED, "held-%d" % i)) for i in range(len(agents))}, {len(rounds)},
            "each call of a group takes effect once")
@@ -101,7 +101,7 @@ def groups():
 
 
 def what_callers_wait_for():
-    node = s.Lone(*t.unfenced("a holder learns of its loss from poll(2)")).start().make_unlimited()
+    node = s.SingleNode(*t.unfenced("a holder learns of its loss from poll(2)")).start().make_unlimited()
     holder, interrupted, killed, patient, reader = (node.agent() for _ in range(5))
     holder.mkdir(node.path("lock"))
     fd = holder.acquire(node.path("lock", "held"))
@@ -125,18 +125,18 @@ def what_callers_wait_for():
     t.fails("EINTR", "a signal interrupts a wait", interrupted.finish)
     killed.kill()
     t.ok(t.comes_true(lambda: len(node.rows("lock", "waiters")) == 1), "a killed waiter leaves the queue")
-    node.eye().force(node.path("lock", "held"))
+    node.shared_agent().force(node.path("lock", "held"))
     t.same(holder.finish(), select.POLLERR | select.POLLHUP, "a poll(2) from before is woken by a loss")
     t.ok(patient.token_of(patient.finish()), "a waiter from before the live restarts gets the lock")
     t.same(reader.signals_seen(), [], "a live restart sends no signal of a loss")
-    node.eye().force(node.unlimited("signalled"))
+    node.shared_agent().force(node.unlimited("signalled"))
     t.ok(t.comes_true(reader.signals_seen), "a signal that was asked for before a live restart comes with the loss")
     s.crash(node)
     t.fails("ESTALE", "the ioctl for the token of a lost claim after a live restart", holder.token_of, fd)
 
 
 def open_shared(node):
-    files = "/proc/%d/root/proc/%d/fd/" % (node.init.pid_here, node.server())
+    files = "/proc/%d/root/proc/%d/fd/" % (node.init.outer_pid, node.worker())
     name = next(name for name in os.listdir(files) if "lockfs-shared" in t.outcome(os.readlink, files + name))
     return open(files + name, "r+b")
 
@@ -148,13 +148,13 @@ def spoil(node, offset):
 
 
 def starts_over(node, agent, why):
-    t.ok(s.crash(node) and node.says(why), "the next worker starts over, and the log says: " + why)
+    t.ok(s.crash(node) and node.wait_for_log(why), "the next worker starts over, and the log says: " + why)
     t.ok(agent.is_killed(), "the holder is killed when the next worker starts over")
     t.ok(node.agent().acquire(node.unlimited("held")), "locks are granted after the worker has started over")
 
 
 def cannot_take_over():
-    node = s.Lone().start().make_unlimited()
+    node = s.SingleNode().start().make_unlimited()
     agent = node.agent()
     agent.acquire(node.unlimited("other"))
     spoil(node, UNUSED_WORD)
@@ -166,7 +166,7 @@ def cannot_take_over():
     t.ok(s.reload(node) != 0 and agent.token_of(fd), "a build that cannot read the state is not started")
     starts_over(node, agent, "this version cannot read")
 
-    node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_ACCEPTS_TWICE="1")).start()
+    node = s.SingleNode(environment=dict(t.preload("die_at"), LOCKFS_TEST_ACCEPTS_TWICE="1")).start()
     node.make_unlimited()
     agent = node.agent()
     agent.acquire(node.unlimited("other"))
@@ -174,7 +174,7 @@ def cannot_take_over():
 
 
 def shared_file_in_use():
-    node = s.Lone(environment=s.stallable("in_use")).start().make_unlimited()
+    node = s.SingleNode(environment=s.stallable("in_use")).start().make_unlimited()
     agent = node.agent()
     agent.acquire(node.unlimited("held"))
     with open_shared(node) as file:
@@ -182,7 +182,7 @@ def shared_file_in_use():
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
         t.ok(agent.is_killed(), "no worker takes over while another process has locked the shared file, so the holder is killed")
-    t.ok(node.says("the previous worker is still running") and t.comes_true(lambda: s.starts(node) == 2),
+    t.ok(node.wait_for_log("the previous worker is still running") and t.comes_true(lambda: s.worker_starts(node) == 2),
          "a worker starts over if the shared file stays locked")
 
 

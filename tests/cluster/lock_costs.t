@@ -121,7 +121,7 @@ def repeat(cycle, target, times):
         time.sleep(PAUSE_S)
 
 
-t.ACTS.update(repeat=repeat)
+t.AGENT_CALLS.update(repeat=repeat)
 
 
 class Meter:
@@ -195,7 +195,7 @@ def start_node(number, *options):
 
 def test():
     first = start_node(1)
-    nodes = [first, *(start_node(number, "--join", first.invite()) for number in (2, 3))]
+    nodes = [first, *(start_node(number, "--join", first.new_join_token()) for number in (2, 3))]
     t.wait_until(lambda: all(node.cat(".lockfs", "members").count(" voter ") == 3 for node in nodes))
     for name in ("job", "directory"):
         os.mkdir(first.path(name))

@@ -211,7 +211,7 @@ def refuses_symlink(path):
 
 
 LOOKS = (is_found, is_opened, is_listed, refuses_create, refuses_symlink)
-t.ACTS.update(call=lambda function, *args: function(*args))
+t.AGENT_CALLS.update(call=lambda function, *args: function(*args))
 
 
 # ---- the parts
@@ -224,7 +224,7 @@ def make_busy(node, name):
 
     def restarts_calls():
         before = unlinks()
-        node.eye().call(neighbours, node.path(name))
+        node.shared_agent().call(neighbours, node.path(name))
         return unlinks() - before >= 2 * NEIGHBOURS
     t.wait_until(restarts_calls)
 
@@ -235,7 +235,7 @@ def withheld_commit(cluster, name, event, is_first, is_busy):
     order = [node, *cluster.others(node)][::1 if is_first else -1]
     contenders = [(agent_on(one, uid), one.path(name)) for uid in (NOBODY, 0) for one in order]
     reader = node.agent()
-    starts = s.starts(node)
+    starts = s.worker_starts(node)
     for one in [*cluster.others(node), node] if is_busy else []:
         make_busy(one, name)
     with slow_disks(FOR_EVER_MS, *cluster.others(node)):
@@ -246,14 +246,14 @@ def withheld_commit(cluster, name, event, is_first, is_busy):
             victim, _ = contenders.pop(order.index(node))
             victim.signal(signal.SIGKILL)
         elif event != "no fault":
-            s.send(node, node.server(), signal.SIGUSR2 if event == "a reload" else signal.SIGKILL)
+            s.send(node, node.worker(), signal.SIGUSR2 if event == "a reload" else signal.SIGKILL)
             starts += 1
-            t.comes_true(lambda: s.starts(node) >= starts, 1)  # the restart may have to wait for the disks
+            t.comes_true(lambda: s.worker_starts(node) >= starts, 1)  # the restart may have to wait for the disks
         time.sleep(0.05 * t.SLOW)
         early = {agent: t.outcome(agent.finish) for agent, _ in contenders if agent.ready()}
         is_seen = reader.ready() and reader.finish()
     results = [early[agent] if agent in early else t.outcome(agent.finish) for agent, _ in contenders]
-    t.wait_until(lambda: s.starts(node) >= starts)
+    t.wait_until(lambda: s.worker_starts(node) >= starts)
 
     case = "%s in %s directory, %s on the %s node to ask" % (
         name, "a busy" if is_busy else "an idle", event, "first" if is_first else "last")
@@ -263,13 +263,13 @@ def withheld_commit(cluster, name, event, is_first, is_busy):
     if event == "a killed contender":
         victim.kill()
         if not winners:
-            t.outcome(node.eye().unlink, node.path(name))
+            t.outcome(node.shared_agent().unlink, node.path(name))
     if not t.ok([type(fd) for _, _, fd in winners] == [int] or (event == "a killed contender" and not winners),
                 case + ": one contender wins, and the others get EEXIST"):
         raise RuntimeError("the results are %r" % results)
     for agent, path, fd in winners:
         agent.write(fd, b"%d\n" % agent.pid)
-        t.same({(one.eye().stat(one.path(name)).st_ino, one.cat(name)) for one in cluster},
+        t.same({(one.shared_agent().stat(one.path(name)).st_ino, one.cat(name)) for one in cluster},
                {(agent.fstat(fd).st_ino, "%d\n" % agent.pid)}, case + ": all nodes see the winner's file")
         agent.unlink(path)
     for agent in (reader, *dict(contenders)):
@@ -331,9 +331,9 @@ def contention(cluster):
 
     def restarts():
         for restart, node in itertools.product((s.reload, s.crash), cluster):
-            before = s.starts(node)
+            before = s.worker_starts(node)
             restart(node)
-            t.wait_until(lambda: s.starts(node) > before)
+            t.wait_until(lambda: s.worker_starts(node) > before)
             wait_for(GRANTS // 10)
 
     for phase, setting, action in (
@@ -357,7 +357,7 @@ def contention(cluster):
     for agent, step, path, _ in workers:
         if step is kill_contender:
             agent.call(remove_own, path)
-    t.same([(node.name, name) for node in cluster for name in NAMES if node.eye().call(refuses_create, node.path(name))],
+    t.same([(node.name, name) for node in cluster for name in NAMES if node.shared_agent().call(refuses_create, node.path(name))],
            [], "every node can create the lockfiles after the contention")
 
 

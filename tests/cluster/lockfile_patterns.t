@@ -22,7 +22,7 @@ def body():
     cluster = c.Cluster(*c.QUICK).start()
     node, other = cluster.followers()[0], cluster.leader()
     t.fails("EINVAL", "a pattern that matches every name is refused", node.put, "lockfiles ?*\n", ".lockfs", "settings")
-    t.ok(t.comes_true(lambda: "needs a character other than" in node.said()), "the daemon's log explains the refusal")
+    t.ok(t.comes_true(lambda: "needs a character other than" in node.log_since()), "the daemon's log explains the refusal")
 
     hold(node, "echo $$ >older.NFSLock", "first")
     node.put("lockfiles %s\n" % PATTERNS, ".lockfs", "settings")

@@ -28,7 +28,7 @@ def stalled(node, path):
 
 
 def is_free(node, name):
-    return node.eye().shell("flock -n %s true" % node.path(name)).returncode == 0
+    return node.shared_agent().shell("flock -n %s true" % node.path(name)).returncode == 0
 
 
 def hold(node, name):
@@ -86,10 +86,10 @@ def stalled_promises(node):
         agent.begin("lease_of", fd)
         agent.ready(0.5)
         is_free(node, "free")
-        s.send(node, node.server(), signal.SIGSTOP)
-        before = s.starts(node)
-        s.send(node, node.server(), signal.SIGKILL)
-        t.wait_until(lambda: s.starts(node) > before)
+        s.send(node, node.worker(), signal.SIGSTOP)
+        before = s.worker_starts(node)
+        s.send(node, node.worker(), signal.SIGKILL)
+        t.wait_until(lambda: s.worker_starts(node) > before)
         t.ok(is_free(node, "free") and not agent.ready(0.5), "the next worker reports no lease before it has written the promise")
     t.ok(agent.finish() > 0, "the next worker answers a request that has waited for its promise")
 
@@ -97,14 +97,14 @@ def stalled_promises(node):
 def reload_beside_stall(node):
     """A thread that hangs on a real disk would keep the old worker from exiting, and the new one from starting."""
     agent, fd = hold(node, "reloaded")
-    before = s.starts(node)
+    before = s.worker_starts(node)
     with stalled(node, "holders"):
         agent.begin("lease_of", fd)
         agent.ready(0.5)
-        s.send(node, node.server(), signal.SIGUSR2)
-        t.ok(not agent.ready(1.5) and is_free(node, "free") and s.starts(node) == before,
+        s.send(node, node.worker(), signal.SIGUSR2)
+        t.ok(not agent.ready(1.5) and is_free(node, "free") and s.worker_starts(node) == before,
              "a worker that is told to leave goes on serving while the file of holders hangs")
-    t.ok(t.comes_true(lambda: s.starts(node) > before) and agent.finish() > 0, "the reload completes afterwards")
+    t.ok(t.comes_true(lambda: s.worker_starts(node) > before) and agent.finish() > 0, "the reload completes afterwards")
 
 
 def run_after_stall(node):
@@ -127,7 +127,7 @@ def stalled_cluster_file(node):
 
 
 def stalls():
-    node = s.Lone(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/stall.flag")).start()
+    node = s.SingleNode(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/stall.flag")).start()
     stalled_process(node)
     stalled_promises(node)
     reload_beside_stall(node)
@@ -218,20 +218,20 @@ def _write_until_gone(path, log_file):
         os.pwrite(fd, b"x" * 4000, 0)
 
 
-t.ACTS.update(write_until_gone=_write_until_gone)
+t.AGENT_CALLS.update(write_until_gone=_write_until_gone)
 
 
 def work(cluster):
     node = cluster.followers()[0]
     for each in (node, cluster.leader()):
-        result = each.eye().shell("MOUNT=%s LOCKFS=%s USER=%d\n%s" % (each.path(), LOCKFS, USER, WORK))
+        result = each.shared_agent().shell("MOUNT=%s LOCKFS=%s USER=%d\n%s" % (each.path(), LOCKFS, USER, WORK))
         t.same((result.returncode, result.stderr if result.returncode else ""), (0, ""), "the workload runs")
     agent = node.agent()
     agent.close(agent.acquire(node.path("cut.lock")))
     cluster.isolate(node)
     agent.unlink(node.path("cut.lock"))
     cluster.heal()
-    t.wait_until(lambda: cluster.others(node)[0].eye().shell("test -e " + cluster.others(node)[0].path("cut.lock")).returncode == 1)
+    t.wait_until(lambda: cluster.others(node)[0].shared_agent().shell("test -e " + cluster.others(node)[0].path("cut.lock")).returncode == 1)
 
     leader = cluster.leader()
     behind = cluster.others(leader)[0]
@@ -251,7 +251,7 @@ def system_calls():
     calls = []
     with traced(cluster.nodes, calls):
         work(cluster)
-    allowed = {node: re.compile("|".join(ALLOWED) % {"pid": node.server()}) for node in cluster}
+    allowed = {node: re.compile("|".join(ALLOWED) % {"pid": node.worker()}) for node in cluster}
     others = sorted({re.sub(r"\d+", "N", line.strip()) for node, line in calls if not allowed[node].match(line)})
     t.ok(any("/dev/fuse" in line for _, line in calls), "the traced thread is the one that serves the mount")
     for line in others:

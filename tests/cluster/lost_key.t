@@ -31,7 +31,7 @@ def end(node):
 
 
 def by_command(voter, node, void, good):
-    t.ok(node.says(ADVICE), "a learner without a join token says that it has missed the key")
+    t.ok(node.wait_for_log(ADVICE), "a learner without a join token says that it has missed the key")
     code, said = join(node, void)
     t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with a void join token")
     code, said = join(node, good)
@@ -43,7 +43,7 @@ def by_command(voter, node, void, good):
 
 def test():
     voter = t.Node("--listen", t.own_address() + ":7101", "--ttl", "5", "--election-ms", "500").start()
-    void = voter.invite("add", "--learner", "--uses", "9")
+    void = voter.new_join_token("add", "--learner", "--uses", "9")
     invited, uninvited = nodes = [t.Node().start("--join", void) for _ in range(2)]
     for node in nodes:
         grants(node)
@@ -53,11 +53,11 @@ def test():
     voter.restart()  # what it sends from now on does not reach the stopped machine
     grants(voter)
     t.ok(any(voter.member("rekey")[0] == 0 for _ in range(3)), "the cluster gets a new key")
-    good = voter.invite("add", "--learner", "--uses", "9")
+    good = voter.new_join_token("add", "--learner", "--uses", "9")
     invited.spawn("--join", good)
     uninvited.resume()
     t.ok(grants(invited), "a learner that starts with a good join token joins anew")
-    t.ok(invited.says("member remove"), "a learner that has joined anew says how its former record is removed")
+    t.ok(invited.wait_for_log("member remove"), "a learner that has joined anew says how its former record is removed")
     by_command(voter, uninvited, void, good)
 
 

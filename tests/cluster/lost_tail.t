@@ -63,7 +63,7 @@ def beside_a_lagging_voter(cluster):
     _, first = grant(leader, "job")
     victim.kill()
     cluster.isolate(leader)
-    cluster.mend(victim, lagging)
+    cluster.heal_link(victim, lagging)
     flip_bit(victim)
     for turn in ("first", "second"):
         since = len(victim.log())
@@ -82,10 +82,10 @@ def beside_a_lagging_voter(cluster):
 def under_its_leader(cluster):
     leader = cluster.leader()
     victim, other = cluster.others(leader)
-    other.stop_clock()  # so that the grant needs the victim
+    other.freeze()  # so that the grant needs the victim
     grant(leader, "acknowledged")
     victim.kill()
-    other.go_on()
+    other.thaw()
     lose_writes(victim)
     since = len(victim.log())
     victim.start()
@@ -105,10 +105,10 @@ def everywhere(cluster):
 
 
 def save_disk(node):
-    node.stop_clock()
+    node.freeze()
     names = [*glob.glob(node.data + "/log-*[0-9]"), node.data + "/cluster"]
     saved = {name: pathlib.Path(name).read_bytes() for name in names}
-    node.go_on()
+    node.thaw()
     return saved
 
 
@@ -134,7 +134,7 @@ def rolled_back(cluster):
     cluster.isolate(leader)
     witness.stop()
     witness.start()
-    cluster.mend(victim, witness)
+    cluster.heal_link(victim, witness)
     since = boot(victim, saved)
     t.ok(says(victim, since, "is out of date, and is retired"), "a peer reveals a rollback, also after its own restart")
     t.ok(not t.comes_true(lambda: witness.state()["leader"] != "-", 2),
@@ -156,7 +156,7 @@ def rolled_back_undetected(cluster):
     grant(leader, "forgotten")
     victim.kill()
     cluster.isolate(leader)
-    cluster.mend(victim, other)
+    cluster.heal_link(victim, other)
     boot(victim, saved)
     t.ok(grant(other, "forgotten")[1] > 0, "two voters go on after the boot of one, if no peer has recorded a later log position")
     cluster.heal()

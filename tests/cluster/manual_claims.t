@@ -16,21 +16,21 @@ OPTIONS = ("--ttl", "10", "--election-ms", "300", "--heartbeat-ms", "50")
 
 
 def take(node, names, holder, *terms):
-    fd = node.eye().flock_file(node.path(*names), t.EXCLUSIVE)
-    token = node.eye().keep(fd, holder, *terms)
-    node.eye().close(fd)
+    fd = node.shared_agent().flock_file(node.path(*names), t.EXCLUSIVE)
+    token = node.shared_agent().keep(fd, holder, *terms)
+    node.shared_agent().close(fd)
     return token
 
 
 def give_back(node, names, holder):
-    fd = node.eye().plain(node.path(*names))
-    token = t.outcome(node.eye().give_back, fd, holder)
-    node.eye().close(fd)
+    fd = node.shared_agent().plain(node.path(*names))
+    token = t.outcome(node.shared_agent().give_back, fd, holder)
+    node.shared_agent().close(fd)
     return token
 
 
 def tries(node, *names):
-    return t.outcome(node.eye().flock_file, node.path(*names), t.EXCLUSIVE | t.NONBLOCK)
+    return t.outcome(node.shared_agent().flock_file, node.path(*names), t.EXCLUSIVE | t.NONBLOCK)
 
 
 def manual(node):
@@ -39,52 +39,52 @@ def manual(node):
 
 
 def first_look(node, other):
-    eye = node.eye()
-    fd = eye.flock_file(node.path("db", "a"), t.EXCLUSIVE)
-    token = eye.token_of(fd)
+    shared_agent = node.shared_agent()
+    fd = shared_agent.flock_file(node.path("db", "a"), t.EXCLUSIVE)
+    token = shared_agent.token_of(fd)
     for what, terms in (("an empty holder", (b"",)), ("a control character", (b"ops", b"\033")),
                         ("a time of a thousand years", (b"ops", b"", 1000 * 366 * 86400000))):
-        t.fails("EINVAL", what + " is refused", eye.keep, fd, *terms)
-    t.same((eye.keep(fd, b"ops", b"new schema", 3600000), c.held(eye, fd)), (token, "ENODATA"),
+        t.fails("EINVAL", what + " is refused", shared_agent.keep, fd, *terms)
+    t.same((shared_agent.keep(fd, b"ops", b"new schema", 3600000), c.token_or_errno(shared_agent, fd)), (token, "ENODATA"),
            "KEEP takes the claim from the handle, with its token")
-    eye.close(fd)
+    shared_agent.close(fd)
     row = other.rows("db", "holders")[0]
     t.same((row.mode, row.node, row.pid, row.marks[:2], 3500 < int(row.marks[2][len("left="):]) <= 3600),
            ("manual", node.name, 0, ["reason=new\\040schema", "holder=ops"], True),
            "holders shows a manual claim with its reason, holder and time left")
     t.same((other.cat("db", "token"), t.outcome(other.put, "%d\n" % token, "db", "token") == "ESTALE",
-            other.eye().getxattr(other.path("db", "a"), "user.lockfs.mode"), "a" in other.ls("db")),
+            other.shared_agent().getxattr(other.path("db", "a"), "user.lockfs.mode"), "a" in other.ls("db")),
            ("%d\n" % token, False, b"manual", True), "`token`, the attributes and ls show a manual claim")
-    fd = eye.open(node.path("db", "b"), os.O_RDWR | os.O_CREAT)
-    t.same((tries(node, "db", "b"), c.tries(eye, node.path("db", "b")),
-            t.outcome(eye.lock_range, fd, fcntl.F_SETLK, fcntl.F_WRLCK), t.outcome(eye.unlink, node.path("db", "a"))),
+    fd = shared_agent.open(node.path("db", "b"), os.O_RDWR | os.O_CREAT)
+    t.same((tries(node, "db", "b"), c.try_acquire(shared_agent, node.path("db", "b")),
+            t.outcome(shared_agent.lock_range, fd, fcntl.F_SETLK, fcntl.F_WRLCK), t.outcome(shared_agent.unlink, node.path("db", "a"))),
            ("EAGAIN", "EEXIST", "EAGAIN", "EBUSY"),
            "flock, O_EXCL, fcntl and rm of a manual claim fail on its own node too")
-    eye.close(fd)
-    other.eye().force(other.path("db", "a"))
+    shared_agent.close(fd)
+    other.shared_agent().force(other.path("db", "a"))
     t.same(manual(node), [], "force ends a manual claim at once")
-    fd = eye.flock_file(node.path("files", "f"), t.EXCLUSIVE)
-    t.fails("EOPNOTSUPP", "a directory for files has no manual claims", eye.keep, fd, b"ops")
-    eye.close(fd)
+    fd = shared_agent.flock_file(node.path("files", "f"), t.EXCLUSIVE)
+    t.fails("EOPNOTSUPP", "a directory for files has no manual claims", shared_agent.keep, fd, b"ops")
+    shared_agent.close(fd)
 
 
 def users(node):
-    node.eye().chmod(node.path("db"), 0o755)
+    node.shared_agent().chmod(node.path("db"), 0o755)
     token = take(node, ("db", "a"), b"ops")
     user = node.agent()
     user.setuid(1234)
     fd = user.open(node.path("db", "a"), os.O_RDONLY)
     t.same((t.outcome(user.keep, fd, b"ops"), t.outcome(user.give_back, fd, b"ops")), ("EACCES", "EACCES"),
            "a user who may not claim can neither keep nor give back")
-    node.eye().chmod(node.path("db"), 0o777)
+    node.shared_agent().chmod(node.path("db"), 0o777)
     t.fails("ENODATA", "giving back another user's manual claim", user.give_back, fd, b"ops", token)
     user.kill()
     give_back(node, ("db", "a"), b"ops")
 
 
 def lockfs(node, name, *words, uid=0):
-    return tuple(node.eye().code_and_output(["setpriv", "--reuid", str(uid), t.for_all_users(t.BUILD + "/lockfs"),
-                                             *words, node.path(name)]))
+    return tuple(node.shared_agent().code_and_output(["setpriv", "--reuid", str(uid), t.for_all_users(t.BUILD + "/lockfs"),
+                                                      *words, node.path(name)]))
 
 
 def renew(node, name, token, uid=0):
@@ -135,7 +135,7 @@ def namesakes(cluster, node, voter):
         os.rename(node.data, data)
 
     def tool(*words):
-        return node.eye().code_and_output([t.BUILD + "/lockfs", *words, node.path("slot")])
+        return node.shared_agent().code_and_output([t.BUILD + "/lockfs", *words, node.path("slot")])
 
     node.name = "app"
     lock = ("lock", "--try", "--reason", "reboots")
@@ -164,7 +164,7 @@ def namesakes(cluster, node, voter):
 def expiry(cluster):
     leader = cluster.leader()
     node = cluster.others(leader)[0]
-    node.eye().mkdir(node.path("timed"))
+    node.shared_agent().mkdir(node.path("timed"))
     began = time.monotonic()
     take(node, ("timed", "a"), b"ops", b"", 3000)
     leader.kill()
@@ -189,9 +189,9 @@ def unnamed(node):
 
 
 def recovery(node, tokens):
-    said = node.refused("--recover")[1]
+    said = node.start_refused("--recover")[1]
     t.ok("Kept: 2 manual locks" in said, "--recover says that it keeps the manual claims")
-    node.is_answered(re.search(r"abandon-\w+", said)[0])
+    node.answer_prompt_with(re.search(r"abandon-\w+", said)[0])
     node.start("--recover", "--others-stopped")
     t.same((t.eventually(manual, node), tries(node, "db", "b"), tries(node, "deploy")), (tokens, "EAGAIN", "EAGAIN"),
            "manual claims keep others out of the recovered cluster")
@@ -203,7 +203,7 @@ def recovery(node, tokens):
 def test():
     cluster = c.Cluster(*OPTIONS, always=("--snapshot-log-bytes", "1024")).start()
     one, two, three = cluster
-    one.eye().mkdir(one.path("db"))
+    one.shared_agent().mkdir(one.path("db"))
     first_look(cluster.followers()[0], cluster.leader())
     users(one)
     renewal_by_token(*cluster.followers())
@@ -230,7 +230,7 @@ def test():
     one.start("--restore", backup)
     t.same(t.eventually(manual, one), tokens, "a restored cluster has the manual claims during its quarantine")
     one.put("quarantine 0\n", ".lockfs", "settings")
-    t.same((tries(one, "db", "b"), tries(one, "deploy"), t.outcome(one.eye().unlink, one.path("deploy"))),
+    t.same((tries(one, "db", "b"), tries(one, "deploy"), t.outcome(one.shared_agent().unlink, one.path("deploy"))),
            ("EAGAIN", "EAGAIN", "EBUSY"), "restored manual claims keep others out after the quarantine")
     t.same((give_back(one, ("db", "x"), b"ops"), give_back(one, ("deploy",), b"ops"), give_back(one, ("deploy",), b"ops")),
            (*tokens, "ENODATA"), "the holder gives restored manual claims back")

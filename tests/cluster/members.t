@@ -23,7 +23,7 @@ def health():
         return answer.status, answer.read().decode()
 
 
-t.ACTS.update(health=health)
+t.AGENT_CALLS.update(health=health)
 
 
 def wait_for(node, *expected):
@@ -40,7 +40,7 @@ def ends_removed(node, what):
 
 
 def hangs(one, three):
-    three.stop_clock()
+    three.freeze()
     t.ok(t.comes_true(lambda: one.members()["node3"][2] != "up"), "a daemon that hangs is not shown as up")
     t.same(one.members()["node3"][2], "down", "a daemon that hangs with its connections open is down in .lockfs/members")
     said = one.member()[1]
@@ -63,8 +63,8 @@ def hangs(one, three):
 def disk_is_lost(cluster, one, two, three):
     three.kill()
     shutil.move(three.data, three.data + ".old")
-    t.same(three.refused()[0], t.EXIT_REFUSED, "a voter without its data begins no cluster of its own")
-    three.start("--join", two.invite("replace", "node3"))
+    t.same(three.start_refused()[0], t.EXIT_REFUSED, "a voter without its data begins no cluster of its own")
+    three.start("--join", two.new_join_token("replace", "node3"))
     cluster.wait_ready(three)
     wait_for(one, one, two, three)
 
@@ -79,7 +79,7 @@ def comes_back(four, data):
 
 
 def is_replaced_alive(cluster, one, two, three, four):
-    join_token = one.invite("replace", "node2")
+    join_token = one.new_join_token("replace", "node2")
     t.ok(t.comes_true(two.serves), "a member serves until its successor has come")
     holder = two.agent()
     fd = holder.acquire(two.unlimited("waited-for"))
@@ -103,13 +103,13 @@ def leader_is_removed(cluster, one, three, four):
     t.wait_until(lambda: three.state()["waiters"] == "1")
     operator.begin("code_and_output", one.member_argv("remove", "node3"))
     t.ok(waiter.finish()[0] != 0, "on a member that is to leave, waits end")
-    t.same(c.tries(three.eye(), three.unlimited("new")), "ENOLCK",
+    t.same(c.try_acquire(three.shared_agent(), three.unlimited("new")), "ENOLCK",
            "a member that is to leave refuses new claims with ENOLCK")
-    code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
+    code, said = three.shared_agent().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
     t.same((code, "removed" in said), (69, True), "lockfs run names the removal as a possible reason")
-    t.ok(t.comes_true(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
+    t.ok(t.comes_true(lambda: three.shared_agent().health() == (503, "This node is being removed from the cluster.\n")),
          "/healthz says that the node is being removed")
-    t.ok(not t.comes_true(operator.ready, 2) and isinstance(c.held(holder, fd), int),
+    t.ok(not t.comes_true(operator.ready, 2) and isinstance(c.token_or_errno(holder, fd), int),
          "a removal waits for the claims of the member")
     holder.close(fd)
     code, said = operator.finish()
@@ -128,14 +128,14 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
     cluster.wait_ready(one, four, five)
     cluster.isolate(one)
     t.same(four.member("remove", "--force", "node1")[0], 0, "a holder that is cut off is removed")
-    other, _ = c.acquires_within(four.eye(), four.unlimited("held"), 30)
+    other, _ = c.acquires_within(four.shared_agent(), four.unlimited("held"), 30)
     t.ok(holder.is_paused(), "the holder on a removed member is paused before the next grant")
-    t.ok(isinstance(other, int) and four.eye().token_of(other) > number,
+    t.ok(isinstance(other, int) and four.shared_agent().token_of(other) > number,
          "the holder after a removed member gets a larger token")
     events = [json.loads(line) for line in four.cat(".lockfs", "events").splitlines()]
     t.same([event["node"] for event in events if (event["event"], event.get("token")) == ("lost", number)],
            ["node1"], "the event of the loss has the name of the member that was removed")
-    four.eye().close(other)
+    four.shared_agent().close(other)
     cluster.heal()
     ends_removed(one, "a removed daemon exits when it reaches a member")
 
@@ -151,7 +151,7 @@ def test():
 
     def still_held(name, node):
         cluster.wait_ready(node)
-        t.same((c.held(holder, fd), c.tries(node.eye(), node.unlimited("held"))), (number, "EEXIST"),
+        t.same((c.token_or_errno(holder, fd), c.try_acquire(node.shared_agent(), node.unlimited("held"))), (number, "EEXIST"),
                "the lock is held " + name)
 
     cluster.start(two, three)

@@ -10,7 +10,7 @@ SETTINGS = ("--ttl", "20", "--election-ms", "500", "--heartbeat-ms", "100")
 
 
 def listens(node):
-    return any(" 0A " in t.cat("/proc/%d/net/%s" % (node.init.pid_here, name)) for name in ("tcp", "tcp6"))
+    return any(" 0A " in t.cat("/proc/%d/net/%s" % (node.init.outer_pid, name)) for name in ("tcp", "tcp6"))
 
 
 def test():
@@ -33,23 +33,23 @@ def test():
     holder = one.agent()
     fd = t.eventually(holder.acquire, one.unlimited("job"))
     token = holder.token_of(fd)
-    t.same(c.tries(two.eye(), two.unlimited("job")), "EEXIST", "two learners behind one address exclude each other")
+    t.same(c.try_acquire(two.shared_agent(), two.unlimited("job")), "EEXIST", "two learners behind one address exclude each other")
 
     since = len(one.log())
     nat.forget()
-    t.ok(t.comes_true(lambda: "is lost" in one.said(since)), "a learner notices that the router has forgotten it")
+    t.ok(t.comes_true(lambda: "is lost" in one.log_since(since)), "a learner notices that the router has forgotten it")
     cluster.wait_ready(one, two)
-    t.same(c.held(holder, fd), token, "a learner behind NAT connects again before its claim is lost")
+    t.same(c.token_or_errno(holder, fd), token, "a learner behind NAT connects again before its claim is lost")
     s.crash(one)
     cluster.wait_ready(one)
-    t.same(c.held(holder, fd), token, "a claim behind NAT survives a live restart")
+    t.same(c.token_or_errno(holder, fd), token, "a claim behind NAT survives a live restart")
     holder.kill()
 
     t.same((hidden.wait(60), "cannot connect to this machine at %s:%d" % (nat.address(), c.PORT) in hidden.log()),
            (t.EXIT_REFUSED, True), "a machine that may vote and cannot be reached is refused, and told why")
     t.same(len(cluster.leader().members()), 5, "a machine that was refused behind NAT has not become a member")
     # The address of a container is that of its host, where another lockfsd may have the port.
-    code, said = hidden.refused("--join", for_voter, "--address", "%s:%d" % (voters[0].address(), c.PORT), timeout_s=60)
+    code, said = hidden.start_refused("--join", for_voter, "--address", "%s:%d" % (voters[0].address(), c.PORT), timeout_s=60)
     t.same((code, "cannot connect to this machine" in said), (t.EXIT_REFUSED, True),
            "another daemon at the given address does not pass for the joining machine")
 

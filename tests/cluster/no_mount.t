@@ -53,13 +53,13 @@ class Machine:
         t.at_end(lambda: stop(service))
         return service
 
-    def server(self):
+    def worker(self):
         return int(t.cat(self.data + "/lock") or 0) if os.path.exists(self.data + "/lock") else 0
 
     def end(self):
         """For a daemon that `lockfs join` has started."""
-        if self.server() and os.path.exists("/proc/%d" % self.server()):
-            server = os.pidfd_open(self.server())
+        if self.worker() and os.path.exists("/proc/%d" % self.worker()):
+            server = os.pidfd_open(self.worker())
             signal.pidfd_send_signal(server, signal.SIGTERM)
             select.select([server], [], [], 60 * t.SLOW)
 
@@ -91,12 +91,12 @@ def while_it_waits(first, manager):
     t.ok(reloads(service), "the service can be reloaded while it waits without a mount")
     code, said = tiny.lockfs("init")
     t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "lockfs init is refused without a mount")
-    t.same(tiny.lockfs("join", first.invite("add", "--valid", "1ms"))[0], t.EXIT_REFUSED,
+    t.same(tiny.lockfs("join", first.new_join_token("add", "--valid", "1ms"))[0], t.EXIT_REFUSED,
            "a join with an expired join token fails")
-    join_token = first.invite()
+    join_token = first.new_join_token()
     code, said = tiny.lockfs("join", join_token)
     t.same((code, "has joined" in said), (0, True), "lockfs join succeeds without a mount")
-    t.ok("PPid:\t%d\n" % service.pid in t.cat("/proc/%d/status" % tiny.server()),
+    t.ok("PPid:\t%d\n" % service.pid in t.cat("/proc/%d/status" % tiny.worker()),
          "the waiting service itself has become the member")
     t.ok(reloads(service), "a member without a mount can be reloaded")
     code, said = tiny.lockfs("join", join_token)
@@ -109,14 +109,14 @@ def while_it_waits(first, manager):
 def without_daemon(first):
     tiny = Machine(7112)
     tiny.configure("no-mount")
-    t.same(tiny.lockfs("join", first.invite())[0], 0, "lockfs join starts a daemon without a mount if none waits")
+    t.same(tiny.lockfs("join", first.new_join_token())[0], 0, "lockfs join starts a daemon without a mount if none waits")
     t.ok(t.comes_true(lambda: first.member()[1].count("voter") == 3, 60), "both machines get votes")
 
 
 def twice_at_once(first):
     machine = Machine(7119)
     machine.configure("unguarded\nmount " + machine.mount)
-    join_token = first.invite("add", "--learner")
+    join_token = first.new_join_token("add", "--learner")
     code, _ = machine.run("sh", "-c", '"$@" & "$@" && wait $!', "sh", LOCKFS, "join", join_token)
     t.same(code, 0, "of two joins at once on one machine, neither fails")
 

@@ -42,14 +42,14 @@ def success_in_doubt(cluster, node):
     job = start(node, "%s/lockfs run --once-per day --attempts 1 /locks/doubt -c "
                       "'mkdir begun; until [ -e end ]; do sleep 0.02; done'" % t.BUILD)
     t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
-    fd = node.eye().flock_file(node.path("same-lease"), t.EXCLUSIVE)
+    fd = node.shared_agent().flock_file(node.path("same-lease"), t.EXCLUSIVE)
     cluster.isolate(node)
-    time.sleep(max(0, node.eye().lease_of(fd) / 1000 - 0.9))
+    time.sleep(max(0, node.shared_agent().lease_of(fd) / 1000 - 0.9))
     c.touch(t.base() + "/end")
     code, said = job()
     t.ok(code == 70 or "may run the command again" in said,
          "lockfs run reports a success that the cluster may not have recorded: " + said)
-    node.eye().close(fd)
+    node.shared_agent().close(fd)
     cluster.heal()
 
 
@@ -82,9 +82,9 @@ def dying_machine():
     t.same(t.cat(t.base() + "/ran"), "\n\n", "the job was started twice")
     t.same(re.findall(r'"end":"(\w+)', leader.cat(".lockfs", "jobs")), ["node_lost", "exit"],
            "`jobs` records a lost machine and then an exit")
-    t.same(leader.eye().shell("flock -w 30 %s true" % leader.path("short.lock")).returncode, 0,
+    t.same(leader.shared_agent().shell("flock -w 30 %s true" % leader.path("short.lock")).returncode, 0,
            "the claim with --ttl has expired")
-    t.same(t.outcome(leader.eye().flock_file, leader.path("long.lock"), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
+    t.same(t.outcome(leader.shared_agent().flock_file, leader.path("long.lock"), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
            "a claim without --ttl keeps the TTL that the cluster had at its grant")
     success_in_doubt(cluster, other)
 

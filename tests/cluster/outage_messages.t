@@ -32,17 +32,17 @@ def use_up(path):
             t.outcome(os.close, fd)
 
 
-t.ACTS.update(use_up=use_up)
+t.AGENT_CALLS.update(use_up=use_up)
 
 
 def run(node, *args):
     """Runs `lockfs run`. Returns its exit status and its standard error."""
-    result = node.eye().shell(" ".join((LOCKFS, "run", *args)))
+    result = node.shared_agent().shell(" ".join((LOCKFS, "run", *args)))
     return result.returncode, result.stderr.strip()
 
 
 def top(node):
-    result = node.eye().shell("%s top --mount %s" % (LOCKFS, node.mount))
+    result = node.shared_agent().shell("%s top --mount %s" % (LOCKFS, node.mount))
     return result.stdout + result.stderr
 
 
@@ -60,7 +60,7 @@ def comes(where, *texts, look=top):
 
 
 def once_in_the_cluster(cluster):
-    results = [node.eye().shell("%s run --once-per 365d %s -- echo ran" % (LOCKFS, node.path("yearly")))
+    results = [node.shared_agent().shell("%s run --once-per 365d %s -- echo ran" % (LOCKFS, node.path("yearly")))
                for node in cluster]
     t.same([(result.returncode, result.stdout) for result in results], [(0, "ran\n"), (75, ""), (75, "")],
            "--once-per: the other machines find the job done")
@@ -93,10 +93,10 @@ def elections(cluster):
     old.kill()
     t.ok(comes("quits", "No answer for", "an election", "See its log.", look=screen),
          "during an election top says that its screen is old, and why")
-    node.stop_clock()
+    node.freeze()
     terminal.shell(tmux + "send-keys -t quits: q")
     t.ok(t.comes_true(lambda: screen("quits") == ""), "q ends top, although the daemon hangs with its request")
-    node.go_on()
+    node.thaw()
     code, said = run(node, "-w 1s", node.path("elected"), "true")
     t.ok(code == 69 and "an election" in said, "run -w does not take the lock for held: " + said)
     waits.begin("shell", "%s run --retry-every 200ms %s -- echo ran" % (LOCKFS, node.path("elected")))
@@ -188,7 +188,7 @@ def run_and_top():
 
 
 def status(node):
-    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "status", "--verbose", node.mount])
+    code, said = node.shared_agent().code_and_output([t.BUILD + "/lockfs", "status", "--verbose", node.mount])
     return code, dict(line.split(None, 1) for line in said.splitlines())
 
 

@@ -30,7 +30,7 @@ class Holder:
         self.poller.begin("poll_loss", self.fd, 60000 * t.SLOW)
 
     def says(self):
-        return c.held(self.agent, self.fd)
+        return c.token_or_errno(self.agent, self.fd)
 
     def check_loss(self, name):
         """Each of these is asked after somebody else was granted the lock."""
@@ -97,20 +97,20 @@ def minority(cluster, alone, name):
     t.same(far.says(), far.number, name + ": the majority loses no claim")
 
     t.fails("ETIMEDOUT", name + ": a non-blocking flock right after the cut", ghost.finish)
-    t.wait_until(lambda: c.tries(alone.eye(), alone.unlimited("y")) == "ETIMEDOUT")
+    t.wait_until(lambda: c.try_acquire(alone.shared_agent(), alone.unlimited("y")) == "ETIMEDOUT")
     began = time.monotonic()
-    t.same([c.tries(alone.eye(), alone.unlimited("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
+    t.same([c.try_acquire(alone.shared_agent(), alone.unlimited("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
            name + ": O_EXCL without a majority fails with ETIMEDOUT")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
          name + ": after the first timeout calls fail at once: five in %.3f s" % (time.monotonic() - began))
-    t.ok(alone.says("no quorum"), name + ": the log of the cut-off node says that there is no majority")
-    t.fails("ETIMEDOUT", name + ": mkdir without a majority", alone.eye().mkdir, alone.path("new"))
+    t.ok(alone.wait_for_log("no quorum"), name + ": the log of the cut-off node says that there is no majority")
+    t.fails("ETIMEDOUT", name + ": mkdir without a majority", alone.shared_agent().mkdir, alone.path("new"))
     t.fails("ESTALE", name + ": the loser's read of `token` by its path",
             holder.agent.cat, alone.path("job", "token"))
     t.fails("ETIMEDOUT", name + ": another process's read of `token` on the cut-off node",
-            alone.eye().cat, alone.path("job", "token"))
+            alone.shared_agent().cat, alone.path("job", "token"))
     t.fails("ETIMEDOUT", name + ": a read of `holders` without a majority",
-            alone.eye().cat, alone.path("job", "holders"))
+            alone.shared_agent().cat, alone.path("job", "holders"))
     t.ok(alone.state()["role"] != "leader", name + ": the cut-off node is not the leader")
     t.ok("index" in alone.cat(".lockfs", "locks"), name + ": .lockfs/locks can be read without a majority")
     t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": the metrics can be read without a majority")
@@ -131,7 +131,7 @@ def minority(cluster, alone, name):
            name + ": the node lists the new holder after the cut")
     fd = t.comes_true(lambda: _locks(b, others[1].path("ghost")))
     t.ok(fd, name + ": a lock whose request timed out is free after the cut")
-    t.same(c.held(ghost, fg), "ENODATA", name + ": the handle of a request that timed out holds nothing")
+    t.same(c.token_or_errno(ghost, fg), "ENODATA", name + ": the handle of a request that timed out holds nothing")
     ghost.kill()
     blocker.flock(fb, t.UNLOCK)
     t.same(t.outcome(waiter.finish, 30), None, name + ": a waiter from before the cut gets the lock")
@@ -164,7 +164,7 @@ def short(cluster):
     t.same(got, "ETIMEDOUT", "a non-blocking flock during a short cut times out")
     fd = t.comes_true(lambda: _locks(b, other.path("ghost")), 10)
     t.ok(fd, "a lock whose request timed out in a short cut is free afterwards")
-    t.same(c.held(ghost, fg), "ENODATA", "the handle of a request that timed out in a short cut holds nothing")
+    t.same(c.token_or_errno(ghost, fg), "ENODATA", "the handle of a request that timed out in a short cut holds nothing")
     for agent in (ghost, b):
         agent.kill()
     holder.end()
@@ -184,7 +184,7 @@ def nobody_left(cluster):
          "all holders get ESTALE when all nodes are cut apart")
     t.note("after %.2f s" % (time.monotonic() - began))
     waiter.begin("flock", fw, t.EXCLUSIVE)
-    t.same([c.tries(node.eye(), node.unlimited("y")) for node in cluster], ["ETIMEDOUT"] * 3,
+    t.same([c.try_acquire(node.shared_agent(), node.unlimited("y")) for node in cluster], ["ETIMEDOUT"] * 3,
            "no node grants a lock when all are cut apart")
     t.same([node.state()["role"] == "leader" for node in cluster], [False] * 3, "no node leads when all are cut apart")
     t.ok(not waiter.ready(), "a blocking flock waits while all nodes are cut apart")
@@ -257,7 +257,7 @@ def one_way(cluster, hears):
 def cuts():
     """The network is cut. The minority loses its claims, and its holders learn that before the next grant."""
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", str(OP_TIMEOUT_S))).start()
-    cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
+    cluster.nodes[0].shared_agent().mkdir(cluster.nodes[0].path("job"))
     cluster.nodes[0].make_unlimited()
     minority(cluster, cluster.leader(), "the leader")
     minority(cluster, cluster.followers()[0], "a follower")

@@ -29,7 +29,7 @@ def environment(number):
 
 def hold(node):
     agent = node.agent()
-    fd = agent.acquire(node.unlimited("held-%d" % agent.pid_here))
+    fd = agent.acquire(node.unlimited("held-%d" % agent.outer_pid))
     agent.on_loss(fd, signal.SIGUSR1)
     return agent, fd
 
@@ -60,19 +60,19 @@ def test():
 
     set_rtc(node.number, -7200 + 200 + TTL_S)
     t.ok(t.comes_true(holder[0].signals_seen, 5), "after a pause of a TTL the holder gets its signal without any call")
-    t.ok(c.held(*holder) == "ESTALE" and t.comes_true(lambda: NOTICED in node.log(), 5),
+    t.ok(c.token_or_errno(*holder) == "ESTALE" and t.comes_true(lambda: NOTICED in node.log(), 5),
          "a pause of a TTL ends the claim, and the log says why")
 
     holder = hold(node)
     s.stall(node)()
     set_rtc(node.number, 3 * TTL_S)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.same(c.held(*holder), "ESTALE", "a pause between two workers is noticed before the first answer")
+    t.same(c.token_or_errno(*holder), "ESTALE", "a pause between two workers is noticed before the first answer")
 
     holder = hold(leader)
     set_rtc(leader.number, 3 * TTL_S)
     t.ok(t.comes_true(holder[0].signals_seen, 5), "a leader loses its own claim by a pause")
-    t.ok(t.comes_true(leader.serves) and isinstance(c.held(*bystander), int),
+    t.ok(t.comes_true(leader.serves) and isinstance(c.token_or_errno(*bystander), int),
          "a paused leader serves again, and has ended no claim of another node")
 
 

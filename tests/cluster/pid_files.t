@@ -62,7 +62,7 @@ def check_break(node, other):
     job = f.Job(node, "files/prepared.pid", "echo $$ >$F && $WORK", uid=65534)
     result = p.run(other, t.BUILD + "/lockfs break $F", F=other.path(job.name))
     t.note(result.stderr)
-    t.same((result.returncode, f.become("ended", job), "prepared.pid" in other.ls("files")), (0, True, True),
+    t.same((result.returncode, f.reach_state("ended", job), "prepared.pid" in other.ls("files")), (0, True, True),
            "lockfs break kills a user's process, and leaves the PID file that root has created for it")
 
 
@@ -96,7 +96,7 @@ def body():
     t.same((in_directory.state(), other.ls("files", "running")), ("paused", ["pid"]),
            "a script that locks with mkdir is paused, and leaves the PID by which its successor finds the lock stale")
     cluster.heal()
-    t.ok(f.become("ended", *holders.values()), "the holders are killed after the cut")
+    t.ok(f.reach_state("ended", *holders.values()), "the holders are killed after the cut")
     for name, job in others.items():
         t.same((name in other.ls("files"), job.state()), (True, "runs"), name + " stays, and its writer runs")
     check_drain(node)

@@ -52,7 +52,7 @@ def made_and_removed(cluster):
 
 def environment(node):
     def slot(*words):
-        return node.eye().shell("LOCKFS_SLOT=7 %s run %s -c 'echo ${LOCKFS_SLOT-none}'" % (LOCKFS, " ".join(words))).stdout
+        return node.shared_agent().shell("LOCKFS_SLOT=7 %s run %s -c 'echo ${LOCKFS_SLOT-none}'" % (LOCKFS, " ".join(words))).stdout
     t.same([slot(node.path("pool")), slot(node.path("file.lock")), slot("--shared", node.path("pool"))],
            ["1\n", "none\n", "none\n"], "a plain run gets its own number or none, and never an inherited one")
 
@@ -82,7 +82,7 @@ def failures(cluster):
 
     successor = Holder(first)
     token = [row.token for row in third.rows("pool", "holders") if row.node == second.name][0]
-    third.eye().shell("%s break --token %s %s" % (LOCKFS, token, third.path("pool")))
+    third.shared_agent().shell("%s break --token %s %s" % (LOCKFS, token, third.path("pool")))
     t.same(successor.slot(), 2, "the number of a holder that is broken passes on when its command has ended")
     for holder in (holders[2], waiter, successor):
         holder.end()

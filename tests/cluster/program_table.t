@@ -65,9 +65,9 @@ def read_table():
             table[name] = ("files" if "`/locks/files`" in settings else "", process, machine,
                            fenced == "yes", "all" if "`fence all`" in settings else "on",
                            " ".join(re.findall(r"`lockfiles (.*?)`", settings)))
-    t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
+    t.same(sorted(table), sorted({way.name for way in k.METHODS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")
-    rows = [Row(way, *table[way.name]) for way in k.WAYS
+    rows = [Row(way, *table[way.name]) for way in k.METHODS
             if way.name.split()[0] in os.environ.get("PROGRAMS", way.name).split()]
     return [row._replace(place=os.environ.get("PLACE", row.place)) for row in rows]
 
@@ -105,11 +105,11 @@ def hold(rows, node, part):
         set_patterns(group, node)
         prepare(group, node, part)
         for row, run in side_by_side(group, lambda row: row.way.start(node, row.path(node, part), 1000),
-                                     lambda _, run: os.path.exists(run.says) or run.process.poll() is not None):
+                                     lambda _, run: os.path.exists(run.pid_path) or run.process.poll() is not None):
             if t.ok(run.got(), "%s: %s gets a free lock" % (part, row.way.label)):
                 runs.append(run)
             else:
-                t.note(run.said())
+                t.note(run.output())
     return runs
 
 
@@ -132,10 +132,10 @@ def expect(rows, node, part, when, wanted):
     t.comes_true(all_are_free, 60)
     for row in rows:
         if wanted(row) == "free" and not t.ok(row not in refused, "%s is free %s" % (row.way.label, when)):
-            t.note(refused[row].said())
+            t.note(refused[row].output())
     for row, run in try_once([row for row in rows if wanted(row) == "stays"], node, part):
         if not t.ok(not run.got(), "%s keeps another node out %s" % (row.way.label, when)):
-            t.note(run.said())
+            t.note(run.output())
 
 
 def contend(rows, nodes):
@@ -188,7 +188,7 @@ def separate_pids(cluster):
     """A program that looks for another machine's process must not find one of its own by chance."""
     step = int(t.cat("/proc/sys/kernel/pid_max")) // 4
     for node in cluster:
-        node.eye().put("/proc/sys/kernel/ns_last_pid", str(node.number * step))
+        node.shared_agent().put("/proc/sys/kernel/ns_last_pid", str(node.number * step))
 
 
 def body():

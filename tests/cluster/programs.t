@@ -25,26 +25,26 @@ def flock_options(one, two):
     def says(node, options, command="true"):
         return p.run(node, 'flock %s "$F" %s' % (options, command), F=node.path("opt")).returncode
 
-    held = p.Way("opt", 'exec flock "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
+    held = p.LockMethod("opt", 'exec flock "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock(1) gets an exclusive lock")
     for options, code in (("-n", 1), ("-x -n", 1), ("-s -n", 1), ("-n -E 9", 9), ("-w 0.1", 1),
                           ("-w 0.1 -E 9", 9), ("--verbose -n", 1)):
         t.same(says(two, options), code, "flock %s on the other node exits with %d" % (options, code))
     held.kill()
-    held = p.Way("opt", 'exec flock -s "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
+    held = p.LockMethod("opt", 'exec flock -s "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock -s gets a shared lock")
     t.same((says(two, "-s -n"), says(two, "-n"), says(two, "-x -w 0.1")), (0, 1, 1),
            "another node can share a shared flock, but not lock it exclusively")
     held.kill()
     script = 'exec 9>"$F"; flock 9; flock -u 9; $HOLD'
-    held = p.Way("opt", script).start(one, one.path("opt"), holds_s=1000)
+    held = p.LockMethod("opt", script).start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock -u succeeds while the file stays open")
     t.same(says(two, "-n"), 0, "another node gets the lock after flock -u")
     held.kill()
 
 
 def shared(one, two, name, reads, writes):
-    reader, writer = p.Way(name, reads), p.Way(name, writes)
+    reader, writer = p.LockMethod(name, reads), p.LockMethod(name, writes)
     held = reader.start(one, one.path("files", name), holds_s=1000)
     there = two.path("files", name)
     t.same((held.got(), reader.gets(two, there), writer.gets(two, there)), (True, True, False),
@@ -75,9 +75,9 @@ def committers(one, two):
 
 
 def ping_pong(one, two):
-    way = p.Way("ping_pong", 'exec stdbuf -o0 ping_pong -rw "$F" 3')
+    way = p.LockMethod("ping_pong", 'exec stdbuf -o0 ping_pong -rw "$F" 3')
     runs = [way.start(node, node.path("files", "ping-pong")) for node in (one, two)]
-    t.ok(t.comes_true(lambda: all("data increment = 2" in run.said() for run in runs)),
+    t.ok(t.comes_true(lambda: all("data increment = 2" in run.output() for run in runs)),
          "ping_pong: data increment = 2 on both nodes")
     for run in runs:
         run.kill()
@@ -107,8 +107,8 @@ def swap_files(one, two):
     """vim, told to keep its swap files here, meets those of other machines."""
     with open(t.base() + "/text", "w") as file:
         file.write("text\n")
-    vim = p.Way("vim", """exec vim.tiny -es --cmd "set directory=$F" -c '!$HOLD' -c q! """
-                       '"${HOLD%/*}/text"')
+    vim = p.LockMethod("vim", """exec vim.tiny -es --cmd "set directory=$F" -c '!$HOLD' -c q! """
+                              '"${HOLD%/*}/text"')
     sh(one, 'mkdir "$F"', "vim")
     first = vim.start(one, one.path("files", "vim"), holds_s=1000)
     t.ok(first.got(), "vim edits a file")

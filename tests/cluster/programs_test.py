@@ -10,7 +10,7 @@ import lockfs_test as t
 TTL = ("--ttl", "5")
 
 
-class Way:
+class LockMethod:
     """
     One program, and how it is called; `form` tells several ways of one program apart.
 
@@ -47,25 +47,25 @@ class _Run:
 
     def __init__(self, way, node, path, holds_s):
         self.way = way
-        self.says = "%s/says-%d" % (t.base(), next(_numbers))
+        self.pid_path = "%s/says-%d" % (t.base(), next(_numbers))
         self.process = c.Process(node.init, ["setsid", way.shell, "-c", way.take],
-                                 self.says + ".log",
-                                 {"F": path, "HOLD": _hold(), "SAYS": self.says,
+                                 self.pid_path + ".log",
+                                 {"F": path, "HOLD": _hold(), "SAYS": self.pid_path,
                                   "HOLDS_S": str(holds_s),
                                   "IMPATIENT": "" if holds_s else "timeout --foreground -s KILL 2"})
 
     def got(self):
         """Whether it has the lock: waits until it knows."""
-        t.wait_until(lambda: os.path.exists(self.says) or self.process.poll() is not None)
-        return os.path.exists(self.says)
+        t.wait_until(lambda: os.path.exists(self.pid_path) or self.process.poll() is not None)
+        return os.path.exists(self.pid_path)
 
     def works(self):
         """Whether what it runs under the lock is neither paused nor killed."""
-        path = "/proc/%d/root/proc/%d/stat" % (self.process.init.pid_here, int(t.wait_until(lambda: t.cat(self.says))))
+        path = "/proc/%d/root/proc/%d/stat" % (self.process.init.outer_pid, int(t.wait_until(lambda: t.cat(self.pid_path))))
         return t.outcome(t.cat, path).partition(") ")[2][:1] in ("R", "S", "D")
 
-    def said(self):
-        with open(self.says + ".log", errors="replace") as file:
+    def output(self):
+        with open(self.pid_path + ".log", errors="replace") as file:
             return file.read().strip()
 
     def kill(self):
@@ -87,9 +87,9 @@ def _hold():
     return path
 
 
-t.ACTS["run_script"] = lambda script, variables: t.shell(script, **variables)
+t.AGENT_CALLS["run_script"] = lambda script, variables: t.shell(script, **variables)
 
 
 def run(node, script, **variables):
     """A script of bash on a node, to its end."""
-    return node.eye().run_script(script, variables)
+    return node.shared_agent().run_script(script, variables)

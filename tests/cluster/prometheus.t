@@ -35,7 +35,7 @@ def _fetch(url):
         return 0, str(error)
 
 
-t.ACTS.update(fetch=_fetch)
+t.AGENT_CALLS.update(fetch=_fetch)
 
 
 def files_are_good():
@@ -64,7 +64,7 @@ def start_prometheus(cluster, folder):
 
 def query(cluster, expression):
     """The samples that an expression gives: a list, or a sentence that says what is wrong."""
-    status, text = cluster.nodes[0].eye().fetch(
+    status, text = cluster.nodes[0].shared_agent().fetch(
         "http://127.0.0.1:9090/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
     if status not in (200, 400, 422):
         return "%d %s" % (status, text)
@@ -157,9 +157,9 @@ def one_fails(cluster):
                                query(cluster, 'ALERTS{alertname=~"Lockfs(Down|NoSpareNode)"}')].count("LockfsNoSpareNode") == 2),
          "the alert LockfsNoSpareNode is pending after a node has failed")
     two.kill()
-    t.ok(t.comes_true(lambda: one.eye().fetch("http://%s:%d/healthz" % (one.address(), PORT))[0] == 503),
+    t.ok(t.comes_true(lambda: one.shared_agent().fetch("http://%s:%d/healthz" % (one.address(), PORT))[0] == 503),
          "without a majority /healthz says 503")
-    t.note(one.eye().fetch("http://%s:%d/healthz" % (one.address(), PORT))[1].strip())
+    t.note(one.shared_agent().fetch("http://%s:%d/healthz" % (one.address(), PORT))[1].strip())
     t.ok(t.comes_true(lambda: values(cluster, "lockfs_serving") == {one.address(): 0}),
          "lockfs_serving is 0 without a majority")
 

@@ -17,7 +17,7 @@ def _convert_in_thread(fd):
     threading.Thread(target=t.outcome, args=(t.lock_range, fd, fcntl.F_SETLKW, fcntl.F_WRLCK), daemon=True).start()
 
 
-t.ACTS.update(convert_in_thread=_convert_in_thread)
+t.AGENT_CALLS.update(convert_in_thread=_convert_in_thread)
 
 
 def die_and_start(node):
@@ -32,7 +32,7 @@ def hold(node, *names):
 
 
 def is_free(node, *names):
-    return node.eye().shell("flock -n %s true" % node.path(*names)).returncode == 0
+    return node.shared_agent().shell("flock -n %s true" % node.path(*names)).returncode == 0
 
 
 def converted(node, other):
@@ -56,10 +56,10 @@ def converted(node, other):
     reader.lock_range(obstacle, fcntl.F_SETLK, fcntl.F_RDLCK)
     first, second = read_lock(asker, "waited")
     asker.convert_in_thread(second)
-    t.wait_until(lambda: node.eye().shell("grep -q waited " + node.path("waiters")).returncode == 0)
+    t.wait_until(lambda: node.shared_agent().shell("grep -q waited " + node.path("waiters")).returncode == 0)
     asker.lease_of(first)
     reader.close(obstacle)
-    t.wait_until(lambda: node.eye().shell("grep -q waited " + node.path("waiters")).returncode == 1)
+    t.wait_until(lambda: node.shared_agent().shell("grep -q waited " + node.path("waiters")).returncode == 1)
     die_and_start(node)
     t.ok(is_held("converted"), "a promise outlasts a conversion through another descriptor")
     t.ok(is_held("waited"), "a promise outlasts a conversion that was waiting when it was made")
@@ -69,7 +69,7 @@ def converted(node, other):
 def test():
     cluster = s.cluster("--ttl", "600s", *t.unfenced("the next daemon would kill the holders, which ends their promises"))
     node, other = cluster.followers()
-    node.eye().mkdir(node.path("short"))
+    node.shared_agent().mkdir(node.path("short"))
     node.put("%ds\n" % (6 * t.SLOW), "short", ".ttl")
     (short, short_fd), (asker, fd), (dead, dead_fd), _ = (
         hold(node, *names) for names in (("short", "a"), ("promised",), ("dead",), ("silent",)))
@@ -87,7 +87,7 @@ def test():
          "a promised claim ends when its lease has run out, and not before")
     die_and_start(node)
     t.ok(not is_free(other, "promised"), "a promised claim outlasts a second restart")
-    t.same(node.eye().unlink(node.path("kept.lock")), None, "a lockfile survives beside promised claims")
+    t.same(node.shared_agent().unlink(node.path("kept.lock")), None, "a lockfile survives beside promised claims")
 
     converted(node, other)
 

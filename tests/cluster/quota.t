@@ -41,7 +41,7 @@ def writes(agent, path):
 
 def test():
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    t.ACTS.update(become=become, fill=fill)
+    t.AGENT_CALLS.update(become=become, fill=fill)
     cluster = c.Cluster("--ttl", "60", "--election-ms", "2000", always=("--op-timeout", "60")).start()
     one = cluster.leader().make_unlimited()
     two, three = cluster.others(one)

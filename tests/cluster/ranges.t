@@ -30,7 +30,7 @@ def free_after_close(closing, looking, name, how):
 
 
 def has_closed_all(agent):
-    stat = t.outcome(t.cat, "/proc/%d/stat" % agent.pid_here)
+    stat = t.outcome(t.cat, "/proc/%d/stat" % agent.outer_pid)
     return stat in ("ENOENT", "ESRCH") or stat.rpartition(") ")[2].startswith("Z")
 
 
@@ -66,7 +66,7 @@ def after_close(cluster):
 
 def seen_from_here(node, name):
     """The path of a file on a node's mount from outside. The node sees no pid for a process that opens it."""
-    return "/proc/%d/root%s" % (node.init.pid_here, node.path(name))
+    return "/proc/%d/root%s" % (node.init.outer_pid, node.path(name))
 
 
 def like_local(cluster):

@@ -53,9 +53,9 @@ def holder(node):
 def lost_quorum():
     """Two of three voters die. The voters keep the old cluster's join token in their options."""
     first = new_node().start()
-    lost = new_node("--join", first.invite()).start()
-    voter = new_node("--join", first.invite()).start()
-    learner = new_node("--name", "learner").start("--join", first.invite("add", "--learner")).restart()
+    lost = new_node("--join", first.new_join_token()).start()
+    voter = new_node("--join", first.new_join_token()).start()
+    learner = new_node("--name", "learner").start("--join", first.new_join_token("add", "--learner")).restart()
     t.wait_until(lambda: voter.cat(".lockfs", "members").count(" voter ") == 3)
     os.mkdir(voter.path("db"))
     before = token(learner)
@@ -92,7 +92,7 @@ def lost_quorum():
 
 
 def forced_joins(recovered, learner, returned):
-    join_token = recovered.invite("add", "--learner")
+    join_token = recovered.new_join_token("add", "--learner")
     is_refused(learner, "lockfs join --force", "a plain join recommends --force", "join", join_token)
     is_refused(learner, "Lost:", "a forced join asks first", "join", "--force", join_token)
     is_refused(learner, "not a complete", "a malformed join token changes nothing", "join", "--force", "--yes", "nonsense")
@@ -101,7 +101,7 @@ def forced_joins(recovered, learner, returned):
                (0, 1), which + " succeeds, and leaves one copy of the old data")
     t.ok(token(recovered) < token(learner.restart()) < token(recovered), "the learner is in the new cluster after a restart")
 
-    expired = recovered.invite("add", "--valid", "1ms")
+    expired = recovered.new_join_token("add", "--valid", "1ms")
     t.same(lockfs(returned.start(), "join", "--force", "--yes", expired)[0], t.EXIT_REFUSED, "an expired join token is refused")
     t.same(t.status(returned.restart())["join"], "replacing", "the node waits after a failed forced join and a restart")
     t.same((lockfs(returned, "init")[0], len(returned.cat(".lockfs", "members").splitlines())), (0, 4),
@@ -109,9 +109,9 @@ def forced_joins(recovered, learner, returned):
     for name in ("cluster", "identity"):
         returned.stop()
         t.put(returned.data + "/" + name, "damaged")
-        t.ok("lockfs join --force" in t.attempt(returned).stderr, "a damaged file '%s' is reported with a way out" % name)
-        t.attempt(returned, "--prepare", "mark")  # as the command does before it starts the service
-        t.same(lockfs(returned.start(), "join", "--force", "--yes", recovered.invite("add", "--learner"))[0], 0,
+        t.ok("lockfs join --force" in t.start_refused(returned).stderr, "a damaged file '%s' is reported with a way out" % name)
+        t.start_refused(returned, "--prepare", "mark")  # as the command does before it starts the service
+        t.same(lockfs(returned.start(), "join", "--force", "--yes", recovered.new_join_token("add", "--learner"))[0], 0,
                "a forced join replaces a damaged file '%s'" % name)
         t.ok(token(recovered) < token(returned), "the node grants locks after '%s' was damaged" % name)
 
@@ -164,7 +164,7 @@ def crashed_daemon():
     t.wait_until(lambda: os.path.exists(node.data + "/holders") and
                  held.pid.to_bytes(4, sys.byteorder) in pathlib.Path(node.data, "holders").read_bytes())
     node.kill()
-    t.attempt(node, "--prepare", "mark")
+    t.start_refused(node, "--prepare", "mark")
     t.same(lockfs(node.start(), "recover", "--yes", "--others-stopped")[0], 0, "a node is recovered after a crash")
     t.same(held.poll(), -signal.SIGKILL, "the holder of the crashed daemon is dead before the new cluster grants its lock")
 
@@ -174,10 +174,10 @@ def unfenced_run():
     run = subprocess.Popen([LOCKFS, "run", node.path("job"), "sh", "-c", "trap '' TERM; echo $$; exec sleep 600"],
                            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     command = int(run.stdout.readline())
-    t.attempt(node, "--prepare", "mark")
+    t.start_refused(node, "--prepare", "mark")
     t.ok("has not finished" in t.run([LOCKFS, "doctor", node.mount]).stdout, "doctor reports a command that was killed before it stopped the worker")
     node.kill()
-    t.attempt(node, "--prepare", "replace", "--recover", "--others-stopped")
+    t.start_refused(node, "--prepare", "replace", "--recover", "--others-stopped")
     t.ok(not os.path.exists("/proc/%d" % command), "a recovery waits until lockfs run has ended a command that is not fenced")
     run.wait()
     node.start()

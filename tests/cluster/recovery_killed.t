@@ -97,7 +97,7 @@ def forced_join():
     restored = t.Node("--restore", backup, "--others-stopped", "--listen", t.own_address() + ":7110")
     restored.is_new = False
     restored.start()
-    each_step(node, lambda: ["join", "--force", restored.invite("add", "--learner")], ["in-backup"])
+    each_step(node, lambda: ["join", "--force", restored.new_join_token("add", "--learner")], ["in-backup"])
 
 
 # Numbers near 2^62 are ahead of any clock.

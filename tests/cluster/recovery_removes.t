@@ -19,10 +19,10 @@ def old_voter_returns():
     code, said = v.recover(spare)
     t.same((code, "this recovery stops it" in said, "member rekey" in said), (0, True, True),
            "a recovery says that it stops the old quorum, and that it keeps the key")
-    before = s.starts(voter)
-    t.same((voter.refused()[0], s.starts(voter)), (t.EXIT_REMOVED, before), "the old voter stops before it serves")
+    before = s.worker_starts(voter)
+    t.same((voter.start_refused()[0], s.worker_starts(voter)), (t.EXIT_REMOVED, before), "the old voter stops before it serves")
     cluster.isolate(spare)
-    t.same(voter.refused()[0], t.EXIT_REMOVED, "the old voter remembers its removal while the survivor is out of reach")
+    t.same(voter.start_refused()[0], t.EXIT_REMOVED, "the old voter remembers its removal while the survivor is out of reach")
     cluster.heal()
 
     v.revert(voter, image)
@@ -37,7 +37,7 @@ def old_voter_returns():
     cluster.heal()
     voter.wait()
 
-    t.ok(v.serves(voter.start("--join", spare.invite())), "the old voter can join as a new node")
+    t.ok(v.serves(voter.start("--join", spare.new_join_token())), "the old voter can join as a new node")
     t.ok(glob.glob(voter.data + "/abandoned-*/log-*"), "the old voter's data are kept")
 
 
@@ -50,7 +50,7 @@ def by_mistake():
     t.same(v.recover(survivor)[0], 0, "a voter that is cut off is recovered beside a healthy quorum")
     cluster.heal()
     t.same([node.wait() for node in others], [t.EXIT_REMOVED] * 3, "the old voters and the learner stop when the cut ends")
-    t.ok(f.become("ended", *jobs), "the holders of the old cluster are killed")
+    t.ok(f.reach_state("ended", *jobs), "the holders of the old cluster are killed")
     t.ok(v.serves(survivor), "the recovered node keeps serving")
 
 
@@ -61,14 +61,14 @@ def on_two_survivors():
     cluster.cut(first, second)
     t.same([v.recover(node)[0] for node in (first, second)], [0, 0], "two survivors are both recovered")
     cluster.heal()
-    v.lockfs(second, "join", "--force", "--yes", "--mount", second.mount, first.invite())
+    v.lockfs(second, "join", "--force", "--yes", "--mount", second.mount, first.new_join_token())
     t.ok(v.has_members(first, first, second), "one of two recovered nodes can join the other")
     t.ok(c.token_at(first) < c.token_at(second), "both nodes then share their tokens")
     used = v.member_id(second)
     first.member("remove", second.name)
     second.wait()
     v.lockfs(first, "recover", "--mount", first.mount, "--yes", "--others-stopped", "--ignore-clock")
-    t.ok(v.member_id(second.start("--join", first.invite())) > used, "a second recovery does not reuse the id of a removed member")
+    t.ok(v.member_id(second.start("--join", first.new_join_token())) > used, "a second recovery does not reuse the id of a removed member")
 
 
 t.main(lambda: t.separately(old_voter_returns, by_mistake, on_two_survivors))

@@ -18,27 +18,27 @@ HOUR_S = 3600
 
 def grows(node, what):
     """Takes a lock, whose token must be above all before."""
-    fd = node.eye().flock_file(node.path("db", "job"), t.EXCLUSIVE)
-    number = node.eye().token_of(fd)
-    node.eye().close(fd)
+    fd = node.shared_agent().flock_file(node.path("db", "job"), t.EXCLUSIVE)
+    number = node.shared_agent().token_of(fd)
+    node.shared_agent().close(fd)
     t.ok(number > max(numbers, default=0), "%s: the token grows, to %d" % (what, number))
     numbers.append(number)
 
 
 def is_refused(node, why, what, *options):
-    code, said = node.refused(*options)
+    code, said = node.start_refused(*options)
     t.same((code, why in said), (t.EXIT_REFUSED, True), what)
     return said
 
 
 def quarantine(node):
     t.same(node.state()["state"], "quarantined", "the new cluster is in quarantine")
-    t.same(c.tries(node.eye(), node.unlimited("free")), "EEXIST", "every lock counts as held in the quarantine")
-    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--try", node.path("free"), "true"])
+    t.same(c.try_acquire(node.shared_agent(), node.unlimited("free")), "EEXIST", "every lock counts as held in the quarantine")
+    code, said = node.shared_agent().code_and_output([t.BUILD + "/lockfs", "run", "--try", node.path("free"), "true"])
     t.same((code, "restored" in said), (69, True), "lockfs run --try names the quarantine, and exits with 69")
     node.stop()
     node.start("--recover", "--others-stopped")
-    t.ok(node.says("--recover does nothing"), "--recover does nothing a second time")
+    t.ok(node.wait_for_log("--recover does nothing"), "--recover does nothing a second time")
     t.ok(3000000 < int(node.state()["quarantine_ms"]) <= 3600000, "the quarantine of an hour outlasts a restart")
     waiter = node.agent()
     call = waiter.begin("flock_file", node.path("free"), t.EXCLUSIVE)
@@ -55,7 +55,7 @@ def quarantine(node):
 
 def recovery(cluster):
     one, two, three = cluster
-    three.eye().mkdir(three.path("after-backup"))
+    three.shared_agent().mkdir(three.path("after-backup"))
     three.kill()
     cluster.wait_ready(one)
     grows(one, "while node 3 is away")
@@ -65,9 +65,9 @@ def recovery(cluster):
     said = is_refused(three, "nothing was changed", "--recover is refused without a confirmation", "--recover")
     t.same(re.findall(r"the member (\w+)\.", said), ["node1", "node2"],
            "--recover names the members that would be lost")
-    three.is_answered("yes")
+    three.answer_prompt_with("yes")
     is_refused(three, "nothing was changed", "--recover is refused with a wrong confirmation", "--recover")
-    three.is_answered(re.search(r"abandon-\w+", said)[0])
+    three.answer_prompt_with(re.search(r"abandon-\w+", said)[0])
     three.start("--recover")
     t.same(("after-backup" in three.ls(), three.cat("db", ".limit")), (True, "3\n"),
            "a recovered node has all locks and their settings")
@@ -76,7 +76,7 @@ def recovery(cluster):
 
     cluster.isolate(three)
     one.start()
-    t.same(c.tries(one.eye(), one.path("old")), "ETIMEDOUT", "an old node that returns grants nothing")
+    t.same(c.try_acquire(one.shared_agent(), one.path("old")), "ETIMEDOUT", "an old node that returns grants nothing")
     t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "an old node is no member of the recovered cluster")
     one.kill()
     three.stop()
@@ -90,9 +90,9 @@ def old_majority_returns(cluster):
         node.start()
     for node in cluster:
         cluster.wait_ready(node)
-    fd = one.eye().flock_file(one.path("db", "job"), t.EXCLUSIVE)
-    t.ok(one.eye().token_of(fd) < numbers[-1], "a returned old majority grants only tokens below the new cluster's")
-    one.eye().close(fd)
+    fd = one.shared_agent().flock_file(one.path("db", "job"), t.EXCLUSIVE)
+    t.ok(one.shared_agent().token_of(fd) < numbers[-1], "a returned old majority grants only tokens below the new cluster's")
+    one.shared_agent().close(fd)
     t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "a returned old majority does not join the new cluster")
     grows(three, "beside a returned old majority")
     for node in cluster:
@@ -130,12 +130,12 @@ def old_copies(cluster):
     for node in cluster:
         node.start()
     t.ok(all(v.retires(node, "copied") for node in cluster), "old copies of all nodes are retired")
-    t.same(c.tries(two.eye(), two.path("x")), "ENONET", "old copies of all nodes grant nothing")
+    t.same(c.try_acquire(two.shared_agent(), two.path("x")), "ENONET", "old copies of all nodes grant nothing")
     for node in cluster:
         node.kill()
     ended = time.time()
     is_refused(two, "Wait until", "a recovery so soon after a restore needs --ignore-clock", "--recover")
-    two.is_answered(re.search(r"abandon-\w+", two.refused("--recover", "--ignore-clock")[1])[0])
+    two.answer_prompt_with(re.search(r"abandon-\w+", two.start_refused("--recover", "--ignore-clock")[1])[0])
     time.sleep(1)
     age_us = (time.time() - ended - 0.01) * 1e6
     two.start("--recover", "--others-stopped", "--ignore-clock")
@@ -159,7 +159,7 @@ def old_copies(cluster):
 
 def join_again(node, member):
     shutil.rmtree(node.data)
-    node.start("--join", member.invite())
+    node.start("--join", member.new_join_token())
 
 
 def wrong_backups(node, backup):
@@ -202,7 +202,7 @@ def restore(cluster, backup):
     grows(one, "restored")
     t.ok(numbers[-1] > max(began_us, numbers[0] + 10**9),
          "tokens after a restore are beyond the clock, and larger by 10^9 at least")
-    one.eye().mkdir(one.path("after-restore"))
+    one.shared_agent().mkdir(one.path("after-restore"))
     one.stop()
     one.start(*options)
     t.ok("after-restore" in one.ls(), "--restore does nothing on a directory that it has made")
@@ -212,7 +212,7 @@ def restore(cluster, backup):
     for node in cluster.others(one):
         join_again(node, one)
     t.ok(t.comes_true(lambda: len(two.voters()) == 3, 60), "machines can join during the quarantine")
-    t.same(c.tries(two.eye(), two.unlimited("free")), "EEXIST", "a machine that has joined is in the quarantine too")
+    t.same(c.try_acquire(two.shared_agent(), two.unlimited("free")), "EEXIST", "a machine that has joined is in the quarantine too")
     two.put("quarantine 0\n", ".lockfs", "settings")
     cluster.wait_ready()
     grows(two, "restored a second time from one file")
@@ -226,7 +226,7 @@ def new_clusters():
     backup = t.base() + "/backup"
     cluster = c.Cluster(*c.QUICK, always=("--snapshot-log-bytes", "1024")).start()
     one = cluster.nodes[0].make_unlimited()
-    one.eye().mkdir(one.path("db"))
+    one.shared_agent().mkdir(one.path("db"))
     one.put("3\n", "db", ".limit")
     grows(one, "at first")
     one.init.run(t.BUILD + "/lockfs", "backup", "--mount", one.mount, backup)
@@ -262,7 +262,7 @@ def restored(backup, *options, node=None):
 
 
 def restore_is_refused(backup, why, what):
-    result = t.attempt(machine(), "--restore", backup)
+    result = t.start_refused(machine(), "--restore", backup)
     t.note(result.stderr)
     t.same((result.returncode, why in result.stderr, "--ignore-clock" in result.stderr),
            (t.EXIT_REFUSED, True, True), what + " is refused, with a way out")
@@ -279,7 +279,7 @@ def by_the_clock():
     oldest, _ = live(node)
     node = machine()
     early, first = restored(oldest, node=node)
-    t.ok(node.says("with 2 locks of"), "a restore counts the locks")
+    t.ok(node.wait_for_log("with 2 locks of"), "a restore counts the locks")
     set_clock(HOUR_S)
     _, second = restored(early)
     early, third = restored(oldest)
@@ -288,7 +288,7 @@ def by_the_clock():
     restore_is_refused(early, "Wait until", "a restore within 17 minutes of the last one")
     node = machine()
     _, fourth = restored(early, "--ignore-clock", node=node)
-    t.ok(fourth >= third + 10**9 and node.says("ahead of the clock"),
+    t.ok(fourth >= third + 10**9 and node.wait_for_log("ahead of the clock"),
          "a restore with --ignore-clock raises the tokens by 10^9, and warns")
 
     set_clock(-HOUR_S)

@@ -28,7 +28,7 @@ def in_turn():
         tokens += [c.token_at(node), c.token_at(learner)]
     t.same(tokens, sorted(set(tokens)), "tokens grow while all voters are reverted in turn")
     v.revert(voters[0], images[voters[0]])
-    t.same(voters[0].refused()[0], t.EXIT_REMOVED, "a voter that is reverted again stops, although all its peers have new ids")
+    t.same(voters[0].start_refused()[0], t.EXIT_REMOVED, "a voter that is reverted again stops, although all its peers have new ids")
 
 
 def quorum_at_once():
@@ -61,23 +61,23 @@ def sole_voter():
     image = v.snapshot(voter)
     last = c.token_at(spare)
     v.revert(voter, image)
-    before = s.starts(voter)
+    before = s.worker_starts(voter)
     voter.spawn()
     t.ok(v.retires(voter, "outdated"), "the reverted voter of two nodes retires")
-    t.same(s.starts(voter), before, "the reverted voter does not serve before it has heard its spare")
+    t.same(s.worker_starts(voter), before, "the reverted voter does not serve before it has heard its spare")
 
     v.revert(voter, image)
     cluster.isolate(voter)
     voter.start()
     for number in range(50):
-        voter.eye().mkdir(voter.path("d%d" % number))
+        voter.shared_agent().mkdir(voter.path("d%d" % number))
     voter.kill()
     voter.start()
     cluster.heal()
     t.ok(v.retires(voter, "outdated"), "later terms and a longer log do not hide a rollback")
     t.ok("another one has newer data" in v.lockfs(voter, "recover", "--mount", voter.mount)[1],
          "a recovery on the retired node warns of its data")
-    t.ok(spare.lives() and v.recover(spare)[0] == 0 and c.token_at(spare) > last, "the spare keeps the data for a recovery")
+    t.ok(spare.is_alive() and v.recover(spare)[0] == 0 and c.token_at(spare) > last, "the spare keeps the data for a recovery")
     t.same(voter.wait(), t.EXIT_REMOVED, "the recovery removes the retired voter")
 
 
@@ -96,7 +96,7 @@ def before_a_handover():
     v.revert(old, image)
     old.spawn()
     t.ok(v.serves(old) and c.token_at(old) > token, "a voter that is reverted to before it gave up its vote replaces itself")
-    t.same(c.held(holder, fd), token, "the present voter keeps its lock")
+    t.same(c.token_or_errno(holder, fd), token, "the present voter keeps its lock")
 
 
 t.main(lambda: t.separately(in_turn, quorum_at_once, sole_voter, before_a_handover), limit_s=400)

@@ -44,7 +44,7 @@ MOST = {
 
 
 def shell(node, line, place=""):
-    code, said = node.eye().code_and_output(
+    code, said = node.shared_agent().code_and_output(
         ["env", "M=" + node.mount, "LOCKFS=" + os.path.join(t.BUILD, "lockfs"), "PLACE=" + place,
          "bash", "-c", line])
     if code != 0:

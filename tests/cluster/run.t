@@ -37,7 +37,7 @@ class Command:
             self.pids.update(children(self.pids["lockfs-keeper"]))
         return "sleep" in self.pids
 
-    def lives(self):
+    def is_alive(self):
         stat = t.outcome(t.cat, "/proc/%s/stat" % self.pids["sleep"])
         return ") " in stat and ") Z" not in stat  # the keeper leaves the command a zombie
 
@@ -75,8 +75,8 @@ def shortly(cluster, commands, rng):
     troubles = {
         "a follower is cut off": lambda node: (lambda: cluster.isolate(node), cluster.heal),
         "a leader is cut off": lambda node: (lambda: cluster.isolate(node), cluster.heal),
-        "a follower's daemon is stopped": lambda node: (node.stop_clock, node.go_on),
-        "a leader's daemon is stopped": lambda node: (node.stop_clock, node.go_on),
+        "a follower's daemon is stopped": lambda node: (node.freeze, node.thaw),
+        "a leader's daemon is stopped": lambda node: (node.freeze, node.thaw),
         "the keepers are stopped": lambda _: (lambda: send(signal.SIGSTOP),
                                               lambda: send(signal.SIGCONT)),
     }
@@ -91,7 +91,7 @@ def shortly(cluster, commands, rng):
             else:
                 t.note("%s for %.2f s, which does not count" % (what, lasted))
         time.sleep(TTL_S / 4)
-        ended = [command for command in commands if not command.lives()]
+        ended = [command for command in commands if not command.is_alive()]
         for command in ended:
             t.note("%s: %s" % (command.path, command.said()))
         if not t.same(len(ended), 0, "%s for less than half the TTL: no command ends" % what):
@@ -112,7 +112,7 @@ def for_long(cluster, commands):
         waiting.append((agent, command))
     for agent, command in waiting:
         agent.finish()
-        early += command.lives()
+        early += command.is_alive()
     t.same(early, 0, "cut off for longer: %d commands have ended when others get their locks" %
            len(mine))
     cluster.heal()

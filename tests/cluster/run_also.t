@@ -22,7 +22,7 @@ def environment(node):
 
 def sh(node, script):
     words = ["%s=%s" % pair for pair in environment(node).items()]
-    return node.eye().result_of(["env", *words, "sh", "-c", "cd $M || exit; " + script])
+    return node.shared_agent().result_of(["env", *words, "sh", "-c", "cd $M || exit; " + script])
 
 
 class Run:
@@ -38,7 +38,7 @@ class Run:
     def works(self):
         t.wait_until(lambda: t.cat(self.note).endswith("\n"))
         keeper = t.run(["pgrep", "-P", str(self.process.pid), "lockfs-keeper"]).stdout
-        self.command = t.pid_here(int(keeper), int(t.cat(self.note)))
+        self.command = t.outer_pid(int(keeper), int(t.cat(self.note)))
         return self
 
     def state(self):
@@ -212,7 +212,7 @@ def outage(cluster, node):
 
 
 def test():
-    t.ACTS["result_of"] = t.run
+    t.AGENT_CALLS["result_of"] = t.run
     cluster = f.cluster("--ttl", str(TTL_S))
     one, two = cluster.followers()
     tokens(one, two)

@@ -216,7 +216,7 @@ def cut(cluster, node, other):
     for run in runs:
         run.expect(70)
         run.expect_next()
-        said = other.eye().code_and_output([lockfs(), "jobs", other.path(run.file)])[1]
+        said = other.shared_agent().code_and_output([lockfs(), "jobs", other.path(run.file)])[1]
         if not t.ok("lost" in said, run.name + ": the run is recorded as lost"):
             t.note(said)
     cluster.wait_ready()
@@ -225,7 +225,7 @@ def cut(cluster, node, other):
 def frozen(cluster, node, other):
     runs = [Run(node, "a frozen daemon", DETACHED),
             Run(node, "a frozen daemon and strace", "strace -fo /dev/null $RUN $L $WORK")]
-    pids = [*t.daemon_pids(node.data), *(t.pid_here(node.worker_pid(), pid) for pid in f.fencers(node))]
+    pids = [*t.daemon_pids(node.data), *(t.outer_pid(node.worker_pid(), pid) for pid in f.fencers(node))]
     for pid in pids:
         t.suspend(pid)
     try:
@@ -259,7 +259,7 @@ def forbid_ptrace():
     ptrace = {"x86_64": 101, "aarch64": 117, "riscv64": 117}.get(os.uname().machine, 26)
     code = ctypes.create_string_buffer(struct.pack("HBBI" * 4, load, 0, 0, 0, jump_if_equal, 0, 1, ptrace,
                                                    answer, 0, 0, fail | errno.EPERM, answer, 0, 0, allow))
-    t.check(ctypes.CDLL(None, use_errno=True).prctl(pr_set_seccomp, 2, struct.pack("HP", 4, ctypes.addressof(code))))
+    t.check_libc(ctypes.CDLL(None, use_errno=True).prctl(pr_set_seccomp, 2, struct.pack("HP", 4, ctypes.addressof(code))))
 
 
 def without_ptrace(cluster, node):
@@ -272,7 +272,7 @@ def without_ptrace(cluster, node):
 
 
 def test():
-    t.ACTS["forbid_ptrace"] = forbid_ptrace
+    t.AGENT_CALLS["forbid_ptrace"] = forbid_ptrace
     t.put(t.base() + "/work", WORK, t.PLAIN)
     t.put(t.base() + "/work.notifier", NOTIFIER, t.PLAIN)
     cluster = f.cluster("--ttl", str(TTL_S))

@@ -51,8 +51,8 @@ def insist(voter, key, member):
 
 def abuse():
     voter = founder()
-    spare = t.Node("--name", "spare", "--listen", address()).start("--join", voter.invite())
-    learner, other = (t.Node("--name", name).start("--join", voter.invite("add", "--learner")) for name in ("learner", "other"))
+    spare = t.Node("--name", "spare", "--listen", address()).start("--join", voter.new_join_token())
+    learner, other = (t.Node("--name", name).start("--join", voter.new_join_token("add", "--learner")) for name in ("learner", "other"))
     t.wait_until(lambda: names(voter) == ["learner", "other", "spare", "voter"])
     key, own = key_of(learner), v.member_id(learner)
     t.same(ask(voter, key, own).refusal, REFUSED_CLONE, "a learner that is running cannot be replaced, even with its key")
@@ -77,14 +77,14 @@ def abuse():
     t.same([insist(voter, *each).refusal for each in removed], [i.REFUSED_REMOVED] * 3,
            "a removed learner, its successor and a removed spare cannot replace themselves")
     insist(voter, key_of(other), v.member_id(other))
-    t.Node().start("--join", voter.invite("replace", "other"))
+    t.Node().start("--join", voter.new_join_token("replace", "other"))
     t.ok(t.comes_true(lambda: names(voter) == ["other", "voter"]), "a successor in reserve is removed when its learner is replaced")
 
 
 def confined():
     voter = founder()
     os.mkdir(voter.path("mine"))
-    learner = t.Node("--name", "learner").start("--join", voter.invite("add", "--learner", "--only", voter.path("mine")))
+    learner = t.Node("--name", "learner").start("--join", voter.new_join_token("add", "--learner", "--only", voter.path("mine")))
     learner.stop()
     v.copy_files(learner.data, learner)
     t.ok(grants(learner.start(), "mine/job"), "a confined learner replaces itself")
@@ -93,7 +93,7 @@ def confined():
 
 def without_the_key():
     voter = founder()
-    nodes = [t.Node("--name", name).start("--join", voter.invite("add", "--learner")) for name in ("forced", "plain", "unattended")]
+    nodes = [t.Node("--name", name).start("--join", voter.new_join_token("add", "--learner")) for name in ("forced", "plain", "unattended")]
     for node in nodes:
         node.stop()
         v.copy_files(node.data, node)
@@ -102,10 +102,10 @@ def without_the_key():
         node.start()
         t.ok(t.comes_true(lambda: "member replace" in (said := t.run([t.BUILD + "/lockfs", "doctor", node.mount]).stdout) and "could not" in said),
              "the doctor advises a join token for the retired node '%s', which has missed a change of the key" % name)
-        code, said = t.code_and_output([t.BUILD + "/lockfs", "join", *options, "--mount", node.mount, voter.invite("replace", name)])
+        code, said = t.code_and_output([t.BUILD + "/lockfs", "join", *options, "--mount", node.mount, voter.new_join_token("replace", name)])
         t.note(said)
         t.ok(code == 0 and grants(node), "a %s 'lockfs join' brings a retired node back" % name)
-    t.ok(grants(nodes[2].start("--join", voter.invite("add", "--learner"))), "a retired node without the key uses its configured join token")
+    t.ok(grants(nodes[2].start("--join", voter.new_join_token("add", "--learner"))), "a retired node without the key uses its configured join token")
 
 
 class Doomed(t.Node):
@@ -120,7 +120,7 @@ class Doomed(t.Node):
 def killed():
     """Each node is killed at a step of its own. They replace themselves side by side, since each must first be silent."""
     voter = founder()
-    join_token = voter.invite("add", "--learner", "--uses", "unlimited")
+    join_token = voter.new_join_token("add", "--learner", "--uses", "unlimited")
     nodes = [Doomed("--name", "node%d" % number).start("--join", join_token) for number in range(8)]
     wanted = ["node%d" % number for number in range(8)] + ["voter"]
     steps = itertools.count(1)

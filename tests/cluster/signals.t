@@ -54,20 +54,20 @@ def _under_timer(mount):
     return dict(failures)
 
 
-t.ACTS.update(raw=_raw, under_timer=_under_timer,
-              default_action=lambda number: signal.signal(number, signal.SIG_DFL) and None)
+t.AGENT_CALLS.update(raw=_raw, under_timer=_under_timer,
+                     default_action=lambda number: signal.signal(number, signal.SIG_DFL) and None)
 
 
 def status(agent):
-    return dict(line.split(":\t", 1) for line in t.cat("/proc/%d/status" % agent.pid_here).splitlines()
+    return dict(line.split(":\t", 1) for line in t.cat("/proc/%d/status" % agent.outer_pid).splitlines()
                 if ":\t" in line)
 
 
 def signal_in_call(agent):
     """Sends a handled signal to an agent when it sleeps in the mount, and waits until the kernel has
     reported that to the daemon."""
-    t.wait_until(lambda: "request_wait" in t.cat("/proc/%d/wchan" % agent.pid_here) or
-                 "fuse" in t.cat("/proc/%d/wchan" % agent.pid_here))
+    t.wait_until(lambda: "request_wait" in t.cat("/proc/%d/wchan" % agent.outer_pid) or
+                 "fuse" in t.cat("/proc/%d/wchan" % agent.outer_pid))
     agent.signal(signal.SIGUSR1)
     t.wait_until(lambda: agent.ready() or status(agent)["State"].startswith("D"))
 
@@ -100,7 +100,7 @@ def without_answers(cluster, node):
         agent.signal(number)
         t.ok(t.comes_true(lambda: has_ended(agent), 15),
              "%s after a handled signal ends %s" % (number.name, what))
-    s.send(node, node.server(), signal.SIGKILL)
+    s.send(node, node.worker(), signal.SIGKILL)
     cluster.heal()
     t.same(creator.finish(), 0, "a mkdir that had a signal succeeds")
     t.same(t.outcome(lucky.finish), None, "a blocking flock of a free lock that had a signal succeeds")

@@ -116,7 +116,7 @@ def test():
             paste(page, message)
             if not t.ok(t.comes_true(lambda: heading in first_results(page), 15), "searching for it finds: " + heading):
                 t.note(first_results(page))
-    t.same(page.complaints(), [], "the site loads all that it needs, and no script fails")
+    t.same(page.console_errors(), [], "the site loads all that it needs, and no script fails")
     page.close()
 
 

@@ -37,8 +37,8 @@ def slow_files():
     leader.put("ttl 7\n", ".lockfs", "settings")
     t.ok(t.comes_true(lambda: "ttl 7" in third.cat(".lockfs", "settings")),
          "the TTL can be changed while the leader's fsync hangs")
-    t.ok(isinstance(c.tries(agent, leader.unlimited("x")), int), "the leader grants locks while its fsync hangs")
-    t.ok(isinstance(c.held(agent, fd), int), "the leader keeps its claim while its fsync hangs")
+    t.ok(isinstance(c.try_acquire(agent, leader.unlimited("x")), int), "the leader grants locks while its fsync hangs")
+    t.ok(isinstance(c.token_or_errno(agent, fd), int), "the leader keeps its claim while its fsync hangs")
     t.same(cluster.leader().number, leader.number, "the leader stays the leader while its fsync hangs")
     before = known(leader)
     os.unlink(slow_flag(leader.number))
@@ -64,7 +64,7 @@ def hung_log():
 
     for node in (watched, unwatched):
         c.touch(hang_flag(node.number))
-    c.tries(leader.agent(), leader.path("x"))
+    c.try_acquire(leader.agent(), leader.path("x"))
     t.ok(is_listed(unwatched, "disk-hangs"), "a disk that hangs is reported without a reading of the metrics")
     t.wait_until(lambda: "\nlockfs_serving 0\n" in watched.cat(".lockfs", "metrics"))
     t.ok(is_listed(watched, "disk-hangs") and t.comes_true(lambda: leader.state()["state"] == "stalled"),
@@ -83,15 +83,15 @@ def hung_holder():
     node = cluster.others(leader)[0]
     holder, other = node.agent(), leader.agent()
     fd = holder.acquire(node.unlimited("held"))
-    before = s.starts(node)
+    before = s.worker_starts(node)
     c.touch(hang_flag(node.number))
-    s.send(node, node.server(), signal.SIGUSR2)
+    s.send(node, node.worker(), signal.SIGUSR2)
     # Longer than a TTL, and than the time in which a worker must otherwise leave.
     work_for(other, leader, 1.5 * c.TTL_S)
-    t.ok(isinstance(c.held(holder, fd), int), "a follower keeps its lock while its log hangs")
+    t.ok(isinstance(c.token_or_errno(holder, fd), int), "a follower keeps its lock while its log hangs")
     os.unlink(hang_flag(node.number))
-    t.ok(t.comes_true(lambda: s.starts(node) > before), "a reload completes when the disk works again")
-    t.ok(isinstance(c.held(holder, fd), int), "the lock outlasts that reload")
+    t.ok(t.comes_true(lambda: s.worker_starts(node) > before), "a reload completes when the disk works again")
+    t.ok(isinstance(c.token_or_errno(holder, fd), int), "the lock outlasts that reload")
 
 
 def work_for(agent, node, seconds):
@@ -112,13 +112,13 @@ def restart_in_outage():
     work_for(leader.agent(), leader, 1)
     node.cat("holders")
     cluster.isolate(node)
-    s.send(node, node.server(), signal.SIGKILL)
+    s.send(node, node.worker(), signal.SIGKILL)
     os.unlink(hang_flag(node.number))
-    t.ok(f.become("paused", job), "a holder is paused while the successor of its worker waits for a leader")
+    t.ok(f.reach_state("paused", job), "a holder is paused while the successor of its worker waits for a leader")
     time.sleep(32)  # a successor that makes no progress is given up after 30 s
-    t.same((job.state(), s.starts(node)), ("paused", 1), "the paused holder is not killed by a timer")
+    t.same((job.state(), s.worker_starts(node)), ("paused", 1), "the paused holder is not killed by a timer")
     cluster.heal()
-    t.ok(f.become("runs", job), "the paused holder resumes when the successor has caught up")
+    t.ok(f.reach_state("runs", job), "the paused holder resumes when the successor has caught up")
 
 
 def reload_without_syncs():
@@ -129,9 +129,9 @@ def reload_without_syncs():
     for role, node in (("follower", cluster.others(leader)[0]), ("leader", leader)):
         holder = node.agent()
         fd = holder.acquire(node.unlimited(role))
-        t.put(hang_flag(node.number), str(node.server()), t.PLAIN)
+        t.put(hang_flag(node.number), str(node.worker()), t.PLAIN)
         t.same(s.reload(node), 0, "the reload of a %s waits for no sync of its new processes" % role)
-        t.ok(isinstance(holder.acquire(node.unlimited(role + "2")), int) and isinstance(c.held(holder, fd), int),
+        t.ok(isinstance(holder.acquire(node.unlimited(role + "2")), int) and isinstance(c.token_or_errno(holder, fd), int),
              "the %s keeps its lock and grants another one" % role)
         os.unlink(hang_flag(node.number))
 

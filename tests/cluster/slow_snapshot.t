@@ -41,8 +41,8 @@ def open_to_read(path):
     return os.open(path, os.O_RDONLY)
 
 
-t.ACTS.update(hold=hold, write_until_cut=write_until_cut, watch=watch,
-              open_to_read=open_to_read)
+t.AGENT_CALLS.update(hold=hold, write_until_cut=write_until_cut, watch=watch,
+                     open_to_read=open_to_read)
 
 
 def test():
@@ -54,7 +54,7 @@ def test():
                                                         LOCKFS_TEST_FLAG=flag(number))).start()
     leader = cluster.leader().make_unlimited()
     follower = cluster.followers()[0]
-    leader.eye().mkdir(leader.path("many"))
+    leader.shared_agent().mkdir(leader.path("many"))
     leader.put("unlimited", "many", ".limit")
     keeper, worker, mine = leader.agent(), leader.agent(), follower.agent()
     fd = mine.acquire(follower.unlimited("mine"))
@@ -72,11 +72,11 @@ def test():
     cluster.heal()
     longest, whole = watcher.finish(60)
     os.unlink(flag(follower.number))
-    t.ok(t.comes_true(lambda: "a snapshot up to entry" in follower.said(before)),
+    t.ok(t.comes_true(lambda: "a snapshot up to entry" in follower.log_since(before)),
          "a follower is sent a snapshot")
     t.ok(longest < whole / 4, "a follower answers while it reads a snapshot: the longest wait took %.2f of %.2f s" %
          (longest, whole))
-    t.ok(isinstance(c.held(mine, fd), int), "a follower keeps its claim while it reads a snapshot")
+    t.ok(isinstance(c.token_or_errno(mine, fd), int), "a follower keeps its claim while it reads a snapshot")
     c.check_equal(cluster)
     for agent in (keeper, worker, mine, watcher):
         agent.kill()

@@ -57,8 +57,8 @@ def _shared_claims(lock, count):
     return [t.flock_file("%s/%0200d" % (lock, n), t.SHARED) for n in range(count)]
 
 
-t.ACTS.update(through_cache=_through_cache, mapped=_mapped, cat_again=_cat_again,
-              copied=_copied, shared_claims=_shared_claims)
+t.AGENT_CALLS.update(through_cache=_through_cache, mapped=_mapped, cat_again=_cat_again,
+                     copied=_copied, shared_claims=_shared_claims)
 
 
 def shape(text):
@@ -120,7 +120,7 @@ def _seek_end(path):
         return t.outcome(os.lseek, file.fileno(), 0, os.SEEK_END)
 
 
-t.ACTS.update(lines_by_bash=_lines_by_bash, seek_end=_seek_end)
+t.AGENT_CALLS.update(lines_by_bash=_lines_by_bash, seek_end=_seek_end)
 
 
 def seeking_back(node):
@@ -138,7 +138,7 @@ def seeking_back(node):
 
 
 def following(node):
-    mount = "/proc/%d/root%s" % (node.init.pid_here, node.mount)
+    mount = "/proc/%d/root%s" % (node.init.outer_pid, node.mount)
     for number, tail in enumerate((["tail", "-s", "0.1"], ["busybox", "tail"])):
         seen = "%s/seen%d" % (t.base(), number)
         with open(seen, "w") as out:

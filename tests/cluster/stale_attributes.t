@@ -31,7 +31,7 @@ def removed_lock():
     cluster = c.Cluster()
     cluster.start()
     leader, follower = cluster.leader(), cluster.followers()[0]
-    there, here = ("/proc/%d/root%s/" % (node.init.pid_here, node.mount) for node in (follower, leader))
+    there, here = ("/proc/%d/root%s/" % (node.init.outer_pid, node.mount) for node in (follower, leader))
     leader.make_unlimited()
     claim = t.acquire(here + t.UNLIMITED + "/claim")
     cases = {

@@ -77,7 +77,7 @@ def test():
     t.same([differences(node) for node in cluster], [0] * 3, "no difference is counted yet")
 
     before = {node: len(node.log()) for node in cluster}
-    t.provoked.append("node %s %s" % (victim.name, DIFFERS))
+    t.expected_crashes.append("node %s %s" % (victim.name, DIFFERS))
     count = overwrite(victim.worker_pid(), RIGHT.encode(), WRONG.encode())
     t.note("copies of the content that are overwritten in %s: %d" % (victim.name, count))
     if not t.same(contents([victim]), [WRONG], "the damaged follower returns wrong data"):
@@ -92,15 +92,15 @@ def test():
              "the log of %s names the damaged node" % node.name)
         t.ok(differences(node) > 0, "a node that has logged the difference counts it in its metric")
     t.ok(contents([victim]) != [WRONG], "a node that knows of its damage shows it to nobody")
-    t.ok(t.comes_true(lambda: SNAPSHOT in victim.said(before[victim])),
+    t.ok(t.comes_true(lambda: SNAPSHOT in victim.log_since(before[victim])),
          "the damaged node gets a snapshot from the leader")
     t.ok(t.comes_true(lambda: "is repaired" in victim.log()), "the damaged node logs that it is repaired")
     t.same(contents(cluster), [RIGHT] * 3, "all nodes return the right data again")
 
-    t.same(c.held(holder, fd), token, "the claim is still held, with the same token")
+    t.same(c.token_or_errno(holder, fd), token, "the claim is still held, with the same token")
     t.same([[(row.token, row.node) for row in node.rows("job", "holders")] for node in cluster],
            [[(str(token), victim.name)]] * 3, "all nodes list the claim after the repair")
-    t.same([c.tries(node.eye(), node.path("job", "other")) for node in cluster], ["EEXIST"] * 3,
+    t.same([c.try_acquire(node.shared_agent(), node.path("job", "other")) for node in cluster], ["EEXIST"] * 3,
            "no node grants the held lock a second time after the repair")
     holder.close(fd)
     fd, _ = c.acquires_within(holder, victim.path("job", "next"), 30)
@@ -109,7 +109,7 @@ def test():
     c.check_equal(cluster)
     t.same([line for node in cluster for line in accusations(node)
             if "node %s " % victim.name not in line], [], "no log names a sound node")
-    t.same([node.name for node in sound if SNAPSHOT in node.said(before[node])], [],
+    t.same([node.name for node in sound if SNAPSHOT in node.log_since(before[node])], [],
            "no sound node has replaced its table")
     holder.kill()
 

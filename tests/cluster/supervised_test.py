@@ -9,7 +9,7 @@ import signal
 import cluster_test as c
 from cluster_test import t
 
-AHEAD = t.BUILD + "/lockfsd-ahead"
+LOCKFSD_AHEAD = t.BUILD + "/lockfsd-ahead"
 
 
 def install(node, program):
@@ -20,7 +20,7 @@ def install(node, program):
     os.rename(node.program + ".new", node.program)
 
 
-class Lone(c.ClusterNode):
+class SingleNode(c.ClusterNode):
     """A cluster of one, whose program and configuration file can be exchanged."""
 
     def __init__(self, *options, prefix=(), **named):
@@ -42,13 +42,13 @@ class Lone(c.ClusterNode):
 
     def start(self, *options):
         self.spawn(*options)
-        if not t.comes_true(lambda: starts(self)):
+        if not t.comes_true(lambda: worker_starts(self)):
             raise RuntimeError("lockfsd does not serve")
         return self
 
     def processes(self):
         """Those of its daemon that live, by their numbers on its machine."""
-        proc = "/proc/%d/root/proc/" % self.init.pid_here
+        proc = "/proc/%d/root/proc/" % self.init.outer_pid
         return [int(name) for name in os.listdir(proc) if name.isdigit() and
                 t.outcome(os.readlink, proc + name + "/exe").startswith(self.program)]
 
@@ -64,7 +64,7 @@ def cluster(*options, program=t.LOCKFSD, learners=0, **named):
     return made.wait_ready()
 
 
-def starts(node):
+def worker_starts(node):
     """How many workers have become ready."""
     return node.log().count(" serves ")
 
@@ -75,21 +75,21 @@ def send(node, pid, number):
 
 def crash(node):
     """Kills the worker, and waits until another one serves."""
-    before = starts(node)
-    send(node, node.server(), signal.SIGKILL)
-    return t.wait_until(lambda: starts(node) > before)
+    before = worker_starts(node)
+    send(node, node.worker(), signal.SIGKILL)
+    return t.wait_until(lambda: worker_starts(node) > before)
 
 
 def stall(node):
     """From now on, new workers of this node stop at their first step. Returns a function that kills
     the present worker, and waits until the next one stands there."""
     flag = node.environment["LOCKFS_TEST_FLAG"]
-    t.put(flag, str(node.server()), t.PLAIN)
+    t.put(flag, str(node.worker()), t.PLAIN)
 
     def kill():
         pid = t.cat(flag)
         send(node, int(pid), signal.SIGKILL)
-        t.wait_until(lambda: t.cat(flag) not in ("", pid) or not node.lives())
+        t.wait_until(lambda: t.cat(flag) not in ("", pid) or not node.is_alive())
     return kill
 
 
@@ -101,8 +101,8 @@ def stallable(name, *libraries):
 
 def reload(node, pid=None):
     """The exit status of `lockfsd --reload`, which asks the worker unless `pid` is given."""
-    before = starts(node)
-    result = node.eye().shell("%s --reload %d" % (t.LOCKFSD, pid or node.server()))
+    before = worker_starts(node)
+    result = node.shared_agent().shell("%s --reload %d" % (t.LOCKFSD, pid or node.worker()))
     t.note(result.stderr)
-    t.wait_until(lambda: result.returncode != 0 or starts(node) > before)
+    t.wait_until(lambda: result.returncode != 0 or worker_starts(node) > before)
     return result.returncode

@@ -11,7 +11,7 @@ from cluster_test import t
 
 
 def locks(node):
-    return node.eye().shell("flock -n %s true" % node.path("free")).returncode == 0
+    return node.shared_agent().shell("flock -n %s true" % node.path("free")).returncode == 0
 
 
 class Holder:
@@ -27,7 +27,7 @@ class Holder:
         t.wait_until(lambda: node.rows("job", "waiters"))
 
     def holds(self):
-        return c.held(self.agent, self.fd) == self.token and not self.agent.signals_seen()
+        return c.token_or_errno(self.agent, self.fd) == self.token and not self.agent.signals_seen()
 
     def check_told(self):
         t.ok(t.comes_true(self.agent.signals_seen), "the holder gets its signal without any call")
@@ -36,31 +36,31 @@ class Holder:
 
 
 def reloads():
-    node = s.Lone().start()
+    node = s.SingleNode().start()
     holder = Holder(node)
-    server = node.server()
+    server = node.worker()
     node.configure("nonsense\n")
-    t.ok(s.reload(node) == t.EXIT_REFUSED and node.says("conf:1:"), "a wrong option: the reload is refused")
+    t.ok(s.reload(node) == t.EXIT_REFUSED and node.wait_for_log("conf:1:"), "a wrong option: the reload is refused")
     node.configure("election-ms 600\n")
     t.same(s.reload(node), t.EXIT_REFUSED, "a reload with an option that contradicts the cluster is refused")
     node.configure("listen 192.0.2.1:7101\n")
     t.same(s.reload(node), t.EXIT_REFUSED, "a reload with another address to listen on is refused")
     node.configure("log-format json\nmetrics-listen 192.0.2.1:7102\n")
     s.install(node, "/bin/true")
-    t.same((s.reload(node), node.server()), (t.EXIT_REFUSED, server),
+    t.same((s.reload(node), node.worker()), (t.EXIT_REFUSED, server),
            "a reload into a program that cannot take over is refused")
     s.install(node, t.LOCKFSD)
     t.ok(s.reload(node) == 0 and holder.holds(), "a new program takes the lock over, even without its metrics")
     t.same(os.readlink("/proc/%d/exe" % node.process.pid), node.program,
            "the supervisor runs the new program after a reload")
-    t.ok(node.says('"level":"info"'), "a reload reads the options again")
-    s.send(node, node.server(), signal.SIGSTOP)
+    t.ok(node.wait_for_log('"level":"info"'), "a reload reads the options again")
+    s.send(node, node.worker(), signal.SIGSTOP)
     node.process.send_signal(signal.SIGUSR2)
     t.ok(holder.holds(), "a worker that does not leave is killed, and loses nothing")
 
 
 def between_workers():
-    node = s.Lone("--drain-timeout", "1h", environment=s.stallable("between")).start()
+    node = s.SingleNode("--drain-timeout", "1h", environment=s.stallable("between")).start()
     holder = Holder(node)
     killed = node.agent().begin("flock_file", node.path("job", "c"), t.EXCLUSIVE)
     t.wait_until(lambda: len(node.rows("job", "waiters")) == 2)
@@ -74,7 +74,7 @@ def between_workers():
     s.stall(node)()
     node.process.terminate()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(node.says("stopping: no new claims") and holder.holds(),
+    t.ok(node.wait_for_log("stopping: no new claims") and holder.holds(),
          "SIGTERM between two workers makes the successor drain")
     holder.agent.close(holder.fd)
     t.same((node.wait(), holder.agent.signals_seen()), (0, []),
@@ -82,12 +82,12 @@ def between_workers():
 
 
 def third_death():
-    node = s.Lone(environment=s.stallable("third")).start()
+    node = s.SingleNode(environment=s.stallable("third")).start()
     holder = Holder(node)
     kill = s.stall(node)
     kill()
     kill()
-    t.same((node.lives(), holder.agent.signals_seen()), (True, []), "two deaths of the worker in a row end no claim")
+    t.same((node.is_alive(), holder.agent.signals_seen()), (True, []), "two deaths of the worker in a row end no claim")
     kill()
     t.same((node.wait(), node.is_up()), (t.EXIT_FAILED, False),
            "the supervisor gives up at the third death of the worker in a row")
@@ -109,17 +109,17 @@ def no_successor():
 
 def in_container():
     """The supervisor is the first process there, and its end would be that of all others."""
-    node = s.Lone(prefix=("unshare", "--pid", "--fork", "--mount-proc")).start()
-    first = t.pid_here(node.process.pid, 1)
+    node = s.SingleNode(prefix=("unshare", "--pid", "--fork", "--mount-proc")).start()
+    first = t.outer_pid(node.process.pid, 1)
     result = t.run(["nsenter", "--all", "--target", str(first), t.BUILD + "/lockfs", "run", node.path("a"), "-c",
-                    "kill -9 %d; until %s --reload 1 2>/dev/null; do sleep 0.1; done" % (node.server(), t.LOCKFSD)])
+                    "kill -9 %d; until %s --reload 1 2>/dev/null; do sleep 0.1; done" % (node.worker(), t.LOCKFSD)])
     t.same((result.returncode, result.stderr), (0, ""), "lockfs run keeps its command through a crash and a reload")
     os.kill(first, signal.SIGTERM)
     t.same(node.wait(), 0, "SIGTERM ends the container")
 
 
 def without_root():
-    node = s.Lone("--unguarded", prefix=("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
+    node = s.SingleNode("--unguarded", prefix=("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
     # Only this machine gets a /dev/fuse that all may open.
     node.init.run("sh", "-ec", 'chown nobody "$1" "$2"; cd "$0"; mkdir dev; mount -t tmpfs tmpfs dev;'
                   "mknod -m 666 dev/fuse c 10 229; mount --bind dev/fuse /dev/fuse", node.home, node.data, node.mount)
@@ -136,37 +136,37 @@ def without_root():
 
 
 def deaths():
-    node = s.Lone().start()
+    node = s.SingleNode().start()
     holder = Holder(node)
     s.install(node, "/bin/false")
     node.configure("nonsense\n")
     t.ok(s.crash(node) and locks(node), "a dead worker is replaced, whatever was installed or edited since")
-    t.ok(node.says("has died (Killed)"), "the log reports the death of the worker")
+    t.ok(node.wait_for_log("has died (Killed)"), "the log reports the death of the worker")
     node.configure("")
     node.process.kill()
-    t.ok(node.says("the supervisor has died"), "the worker replaces a dead supervisor")
+    t.ok(node.wait_for_log("the supervisor has died"), "the worker replaces a dead supervisor")
     t.ok(s.crash(node) and locks(node), "the new supervisor replaces a dead worker")
     t.ok(holder.holds(), "a lock outlasts the deaths of worker and supervisor")
     holder.waiter.kill()
     holder.agent.kill()
-    s.send(node, node.server(), signal.SIGTERM)
+    s.send(node, node.worker(), signal.SIGTERM)
     t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the worker ends both")
 
 
 def death_of_a_supervisor_at_work():
-    node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_CALLS=t.base())).start()
+    node = s.SingleNode(environment=dict(t.preload("die_at"), LOCKFS_TEST_CALLS=t.base())).start()
     holder = Holder(node)
     c.touch(t.base() + "/pidfd_open")
-    t.ok(s.crash(node) and node.says("the supervisor has died"), "a supervisor dies as it starts a worker")
+    t.ok(s.crash(node) and node.wait_for_log("the supervisor has died"), "a supervisor dies as it starts a worker")
     new = int(re.search(r"process (\d+) takes its place", node.log())[1])
-    files = "/proc/%d/root/proc/%d/fd/" % (node.init.pid_here, new)
+    files = "/proc/%d/root/proc/%d/fd/" % (node.init.outer_pid, new)
     t.wait_until(lambda: any("signalfd" in t.outcome(os.readlink, files + name) for name in os.listdir(files)))
     t.ok(t.comes_true(lambda: s.reload(node, new) == 0) and holder.holds(),
          "the next supervisor finds a worker that its predecessor was starting")
 
     def kill_supervisor():
         before = node.log().count("the supervisor has died")
-        for pid in set(node.processes()) - {node.server()}:
+        for pid in set(node.processes()) - {node.worker()}:
             t.outcome(s.send, node, pid, signal.SIGKILL)
         return t.wait_until(lambda: node.log().count("the supervisor has died") > before)
     os.unlink(node.home + "/conf")
@@ -178,7 +178,7 @@ def death_of_a_supervisor_at_work():
 
 def death_after_a_failure():
     environment = s.stallable("failure", "die_at", "fail_fdatasync")
-    node = s.Lone(environment=dict(environment, LOCKFS_TEST_CALLS=t.base())).start()
+    node = s.SingleNode(environment=dict(environment, LOCKFS_TEST_CALLS=t.base())).start()
     holder = Holder(node)
     c.touch(t.base() + "/umount2")
     c.touch(environment["LOCKFS_TEST_FLAG"])
@@ -189,33 +189,33 @@ def death_after_a_failure():
 
 
 def stops():
-    node = s.Lone("--drain-timeout", "1h").start().make_unlimited()
+    node = s.SingleNode("--drain-timeout", "1h").start().make_unlimited()
     holder = node.agent()
     fd = holder.acquire(node.unlimited("held"))
-    s.send(node, node.server(), signal.SIGTERM)
+    s.send(node, node.worker(), signal.SIGTERM)
     node.process.terminate()
-    node.says("stopping: no new claims")
+    node.wait_for_log("stopping: no new claims")
     t.same(holder.poll_loss(fd, 300), 0, "SIGTERM to both processes is one signal: the daemon waits")
     node.process.send_signal(signal.SIGTERM)
     t.same((node.wait(), node.is_up()), (0, False), "a second SIGTERM ends the drain")
 
-    node = s.Lone().start()
+    node = s.SingleNode().start()
     node.process.send_signal(signal.SIGUSR1)
-    t.ok(node.wait() == 0 and node.says("SIGUSR1 stops"), "without systemd SIGUSR1 stops, and says why")
+    t.ok(node.wait() == 0 and node.wait_for_log("SIGUSR1 stops"), "without systemd SIGUSR1 stops, and says why")
 
-    node = s.Lone().start()
+    node = s.SingleNode().start()
     node.init.run("umount", node.mount)
-    t.same((node.wait(), s.starts(node)), (t.EXIT_FAILED, 1), "umount ends the daemon, and no worker follows")
+    t.same((node.wait(), s.worker_starts(node)), (t.EXIT_FAILED, 1), "umount ends the daemon, and no worker follows")
 
 
 def in_background():
-    node = s.Lone()
+    node = s.SingleNode()
     node.init.run(*node.argv())
     t.same(len(node.processes()), 3, "in the background there are supervisor, worker and fencer too")
     t.ok("another lockfsd" in node.init.run_program(node.argv()), "a start that fails says why")
     for pid in node.processes():
         s.send(node, pid, signal.SIGHUP)
-    s.send(node, node.server(), signal.SIGKILL)
+    s.send(node, node.worker(), signal.SIGKILL)
     t.ok(t.comes_true(lambda: locks(node)), "SIGHUP does nothing, and a dead worker is replaced")
     s.send(node, min(node.processes()), signal.SIGTERM)
     t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the supervisor ends them all")
@@ -223,19 +223,19 @@ def in_background():
 
 def test():
     # The other parts run while their supervisors wait for these two.
-    deserted = s.Lone(environment=s.stallable("deserted")).start()
+    deserted = s.SingleNode(environment=s.stallable("deserted")).start()
     holder = Holder(deserted)
     s.stall(deserted)()
-    hung = s.Lone("--drain-timeout", "0", environment=s.stallable("hung")).start()
+    hung = s.SingleNode("--drain-timeout", "0", environment=s.stallable("hung")).start()
     s.stall(hung)
-    s.send(hung, hung.server(), signal.SIGSTOP)
+    s.send(hung, hung.worker(), signal.SIGSTOP)
     hung.process.terminate()
     for part in (deaths, death_of_a_supervisor_at_work, death_after_a_failure, stops, reloads, between_workers,
                  third_death, no_successor, in_background, in_container, without_root):
         t.note(part.__name__)
         part()
     t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose workers hang")
-    t.ok(deserted.says("no worker has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
+    t.ok(deserted.wait_for_log("no worker has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
     holder.check_told()
     deserted.die()
 

@@ -47,7 +47,7 @@ def following(cluster, one, two):
     made = []
 
     def make(name):
-        t.wait_until(lambda: t.outcome(one.eye().mkdir, one.path(name)) in (None, "EEXIST"))
+        t.wait_until(lambda: t.outcome(one.shared_agent().mkdir, one.path(name)) in (None, "EEXIST"))
         made.append("/" + name)
 
     def arrives(name):

@@ -69,7 +69,7 @@ def cluster_comes_late(first, join_token):
     node = Machine("name late")
     node.configure("join " + join_token)
     node.start()
-    t.ok(node.says("cannot be reached"), "a machine whose cluster is away says so")
+    t.ok(node.wait_for_log("cannot be reached"), "a machine whose cluster is away says so")
     t.fails("ENONET", "open on a machine whose cluster is away", t.plain, node.path("x"))
     code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
     t.same((code, "configured to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
@@ -88,7 +88,7 @@ def join_token_comes_late(first, join_token):
     by_line, by_file = Machine(), Machine()
     by_file.configure("join-file %s/join-token" % by_file.etc)
     for node in (by_line, by_file):
-        t.ok(node.start().says("belongs to no cluster"), "a machine without a join token waits")
+        t.ok(node.start().wait_for_log("belongs to no cluster"), "a machine without a join token waits")
     by_line.configure("join " + join_token)
     write(by_file.etc + "/join-token", join_token + "\n")
     t.ok(grants(by_line), "a waiting machine joins when conf.d gets a join token")
@@ -123,14 +123,14 @@ def cloned(node):
         t.note("this machine has no lasting machine-id")
         return
     write(node.data + "/original", re.sub("machine .*", "machine " + "0" * 32, original))
-    t.ok(node.start().says("comes from another machine") and grants(node) and t.comes_true(lambda: name_of(node) == "late"),
+    t.ok(node.start().wait_for_log("comes from another machine") and grants(node) and t.comes_true(lambda: name_of(node) == "late"),
          "an image that has the data of a stopped member takes its place")
     node.stop()
 
 
 def cut_off(first):
     """The join token comes from the environment, and outlasts a reload."""
-    join_token = first.invite("add", "--ephemeral", "--uses", "2")
+    join_token = first.new_join_token("add", "--ephemeral", "--uses", "2")
     node = Machine("name brief", environment={"LOCKFS_JOIN_TOKEN": join_token}).start()
     t.ok(grants(node) and t.comes_true(lambda: "brief" in names(first)), "LOCKFS_JOIN_TOKEN lets a machine join")
     t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0,
@@ -143,7 +143,7 @@ def cut_off(first):
     first.member("remove", "--force", "brief")
     for pid in reversed(pids):
         os.kill(pid, signal.SIGCONT)
-    t.ok(node.says("starting over, to join again") and grants(node),
+    t.ok(node.wait_for_log("starting over, to join again") and grants(node),
          "an ephemeral machine that was removed in its absence joins again by itself")
     node.stop()
 
@@ -176,7 +176,7 @@ def wrong_terms(first):
 
 
 def revoked(first, lasting):
-    first.invite("add", "--valid", "1ms")
+    first.new_join_token("add", "--valid", "1ms")
     said = t.run(first.member_argv("add", "--uses", "3", "--valid", "3d", "--only", "/ci")).stdout.split()
     join_token, number = said[said.index("join") + 1], said[-1]
     t.wait_until(lambda: len(listed(first)) == 2)
@@ -199,8 +199,8 @@ def revoked(first, lasting):
     t.same((first.member("revoke", "2", number)[0], len(listed(first))), (66, 1),
            "an unknown ID does not keep another one from being revoked")
     first.restart()
-    t.ok("revoked" in t.attempt(t.Node(), "--join", join_token).stderr, "a revoked join token admits nobody")
-    first.invite()
+    t.ok("revoked" in t.start_refused(t.Node(), "--join", join_token).stderr, "a revoked join token admits nobody")
+    first.new_join_token()
     t.same((first.member("revoke", lasting)[0], [row[1] for row in listed(first)]), (0, ["voter"]),
            "revoke accepts a whole join token in place of its ID")
     t.same((first.member("revoke", "--all")[0], listed(first)), (0, []), "revoke --all leaves no join token")
@@ -208,7 +208,7 @@ def revoked(first, lasting):
 
 def test():
     first = t.Node("--listen", t.own_address() + ":7101").start()
-    join_token = first.invite("add", "--learner", "--uses", "unlimited", "--valid", "unlimited")
+    join_token = first.new_join_token("add", "--learner", "--uses", "unlimited", "--valid", "unlimited")
     cloned(cluster_comes_late(first, join_token))
     node = join_token_comes_late(first, join_token)
     removed(first, node)

@@ -110,7 +110,7 @@ def many(victim, stranger, hello):
 
 
 def test():
-    t.ACTS.update(overhear=overhear, knock=knock, flood=flood)
+    t.AGENT_CALLS.update(overhear=overhear, knock=knock, flood=flood)
     cluster = c.Cluster("--ttl", "30", "--election-ms", "1500", count=4, always=("--op-timeout", "30"))
     one, two, victim, stranger = cluster
     stranger.init.run("ip", "route", "add", "local", NETWORK, "dev", "lo")
@@ -128,7 +128,7 @@ def test():
     fd = holder.acquire(one.unlimited("held"))
     one_by_one(victim, stranger, hello)
     many(victim, stranger, hello)
-    t.ok(isinstance(c.held(holder, fd), int), "a claim outlasts the strangers' connections")
+    t.ok(isinstance(c.token_or_errno(holder, fd), int), "a claim outlasts the strangers' connections")
     t.same(len(victim.members()), 3, "no stranger has become a member")
     holder.kill()
 

@@ -4,7 +4,7 @@ cluster changes its format when the last one is new; from then on older versions
 
 import cluster_test as c
 import lockfs_test as t
-from supervised_test import AHEAD
+from supervised_test import LOCKFSD_AHEAD
 
 
 def test():
@@ -21,10 +21,10 @@ def test():
         t.same([each.state()["format"] for each in nodes], [str(old)] * 3,
                "before node %d is upgraded, all use the old format" % node.number)
         node.stop()
-        node.program = AHEAD
+        node.program = LOCKFSD_AHEAD
         node.start()
         cluster.wait_ready(*nodes)
-        t.same([t.outcome(each.eye().acquire, each.path("job.lock")) for each in nodes],
+        t.same([t.outcome(each.shared_agent().acquire, each.path("job.lock")) for each in nodes],
                ["EEXIST"] * 3, "node %d is new, and the lockfile is there" % node.number)
     t.ok(t.comes_true(lambda: [int(each.state()["format"]) for each in nodes] == [old + 1] * 3),
          "when the last one is new, all use the new format")
@@ -40,10 +40,10 @@ def test():
 
     two.stop()
     two.program = t.LOCKFSD
-    code, said = two.refused()
+    code, said = two.start_refused()
     t.same((code, "install a newer version" in said), (t.EXIT_REFUSED, True),
            "a node cannot go back to the older version, and says why")
-    two.program = AHEAD
+    two.program = LOCKFSD_AHEAD
     two.start()
     cluster.wait_ready(two)
 

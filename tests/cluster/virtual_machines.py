@@ -49,9 +49,9 @@ def _copy_disk(source, target):
 
 def snapshot(node):
     image = "%s/image%d" % (t.base(), next(_numbers))
-    node.stop_clock()
+    node.freeze()
     _copy_disk(node.data, image)
-    node.go_on()
+    node.thaw()
     return image
 
 
@@ -59,7 +59,7 @@ def revert(node, image):
     """Boots the machine from an image, which may be that of another machine."""
     reboot(node)
     _copy_disk(image, node.data)
-    node.begun = True
+    node.has_started = True
 
 
 def copy_files(source, node):
@@ -67,7 +67,7 @@ def copy_files(source, node):
     shutil.copytree(source, node.data + ".new")
     shutil.rmtree(node.data)
     os.rename(node.data + ".new", node.data)
-    node.begun = True
+    node.has_started = True
 
 
 def member_id(node):
@@ -111,7 +111,7 @@ def has_members(node, *members):
 
 def lockfs(node, *words):
     """Runs the tool, and returns its exit code and its output on one line."""
-    code, said = node.eye().code_and_output(["env", "LOCKFS_MOUNT=" + node.mount, t.BUILD + "/lockfs", *words])
+    code, said = node.shared_agent().code_and_output(["env", "LOCKFS_MOUNT=" + node.mount, t.BUILD + "/lockfs", *words])
     t.note(said)
     return code, " ".join(said.split())
 

@@ -17,7 +17,7 @@ def voters():
 
 
 def begin(nodes):
-    join_token = nodes[0].start().invite("add", "--uses", "9")
+    join_token = nodes[0].start().new_join_token("add", "--uses", "9")
     for node in nodes[1:]:
         node.start("--join", join_token)
     t.ok(t.comes_true(lambda: all(t.cat(node.path(".lockfs", "members")).count(" voter ") == VOTERS
@@ -39,7 +39,7 @@ def remove_log(node):
 
 
 def refused(node, what, words, *options):
-    result = t.attempt(node, *options)
+    result = t.start_refused(node, *options)
     t.same((result.returncode, words in result.stderr), (t.EXIT_REFUSED, True),
            "a voter %s does not start, and says why" % what)
 
@@ -56,7 +56,7 @@ def emptied():
     refused(node, "without the file 'cluster'", "'cluster' is gone")
     os.rename(t.base() + "/cluster", path)
     remove_log(node)
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same((result.returncode, "must not vote" in result.stderr), (t.EXIT_REMOVED, True),
            "a voter without its log cannot replace itself under the identity with which it has voted")
     os.remove(path)
@@ -74,7 +74,7 @@ def is_connected_to(port):
 def not_on_the_disk():
     """A node that could not store its welcome has used its join token up, and is told what to do."""
     one, two, three = voters()
-    join_token = one.start().invite()
+    join_token = one.start().new_join_token()
     one.pause()
     two.spawn("--join", join_token)
     t.wait_until(lambda: is_connected_to(7101))  # by then it has tried whether it can write the file
@@ -86,7 +86,7 @@ def not_on_the_disk():
     refused(three, "with the join token of that one", "used up", "--join", join_token)
     os.rmdir(os.path.join(two.data, "cluster.new"))
     t.same(one.member(*advice[1].split())[0], 0, "the advised lockfs member remove succeeds")
-    two.start("--join", one.invite())
+    two.start("--join", one.new_join_token())
     t.same(len(t.cat(one.path(".lockfs", "members")).splitlines()), 2,
            "the node joins once its disk works, as one member")
     stop_all([one, two])

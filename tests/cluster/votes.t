@@ -59,14 +59,14 @@ def oldest_are_stopped(cluster):
     t.ok(t.comes_true(lambda: set(names(*others)) < set(last.voters()), 60),
          "the four oldest are stopped at once, and the six others vote")
     cluster.wait_ready(*others)
-    t.same(c.held(holder, fd), token, "a lock stays held when the four oldest voters stop")
+    t.same(c.token_or_errno(holder, fd), token, "a lock stays held when the four oldest voters stop")
     t.ok(any("has handed its vote over" in node.log() for node in oldest), "a daemon says what became of its vote")
     t.ok(t.comes_true(lambda: "lockfs member remove node" in last.member()[1]),
          "`lockfs member` says how to remove the spares that are down")
     t.same(last.member("rekey")[0], 0, "spares that are down do not prevent a new key")
     gone = next(node.name for node in oldest if node.name not in last.voters())
     t.eventually(last.put, "remove %s\n" % gone, ".lockfs", "members")
-    t.ok(last.says("node %s is no longer a member" % gone), "the log names a member that has left")
+    t.ok(last.wait_for_log("node %s is no longer a member" % gone), "the log names a member that has left")
     holder.close(fd)
     stop(*others)
 
@@ -88,7 +88,7 @@ def voter_dies(cluster):
     t.ok(t.comes_true(lambda: "A spare will take over the vote of node2" in one.member()[1], 30),
          "`lockfs member` says that a silent voter need not be replaced")
     t.ok(vote(four, one, three, four), "a voter that has died loses its vote, long before it counts as away")
-    t.ok(t.comes_true(lambda: "the voters are now node1 " in three.said(before), 30), "the log says who votes now")
+    t.ok(t.comes_true(lambda: "the voters are now node1 " in three.log_since(before), 30), "the log says who votes now")
     start(cluster, two)
     t.ok(vote(two, one, three, four), "a voter that was down learns at its return that it has lost its vote")
 
@@ -102,8 +102,8 @@ def all_are_stopped(cluster):
     before = len(one.log())
     one.start()
     two.start()
-    t.ok(t.comes_true(lambda: "no lock is granted until 2 of these voters" in one.said(before), 30) and
-         four.address() in one.said(before), "the machines that were stopped first name the voters that they need")
+    t.ok(t.comes_true(lambda: "no lock is granted until 2 of these voters" in one.log_since(before), 30) and
+         four.address() in one.log_since(before), "the machines that were stopped first name the voters that they need")
     start(cluster, four)
     start(cluster, three)
     stop(*cluster)
@@ -119,7 +119,7 @@ def four_machines(cluster):
     holder, fd, token = hold(four)
     voter_reboots(cluster)
     voter_dies(cluster)
-    t.same(c.held(holder, fd), token, "a lock stays held while votes move")
+    t.same(c.token_or_errno(holder, fd), token, "a lock stays held while votes move")
     holder.close(fd)
     all_are_stopped(cluster)
     stop(*cluster)
@@ -143,7 +143,7 @@ def zones(cluster):
     for node in zone_a:
         node.kill()
     cluster.wait_ready(in_b, in_c)
-    t.same(c.held(holder, fd), token, "three of five machines die with their zone, and the others go on")
+    t.same(c.token_or_errno(holder, fd), token, "three of five machines die with their zone, and the others go on")
     holder.close(fd)
     stop(in_b, in_c)
 
@@ -157,18 +157,18 @@ def third_without_mount(cluster):
     shutil.chown(third.data, "nobody")
     third.argv = lambda *options: ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", program,
                                    "-f", "--no-mount", "--data", third.data, *options]
-    third.answers = lambda: False
-    code, said = third.refused("--ttl", "15")
+    third.is_responsive = lambda: False
+    code, said = third.start_refused("--ttl", "15")
     t.same((code, "cannot start a cluster" in said), (t.EXIT_REFUSED, True), "without a mount, a node needs a join token")
     third.spawn("--join", cluster.join_token())
     t.ok(vote(one, one, two, third), "a node without a mount becomes the third voter, as an ordinary user")
-    third.says("without a mount, data in")
-    server = third.server()
-    t.same(third.eye().code_and_output([program, "--reload", str(server)])[0], 0,
+    third.wait_for_log("without a mount, data in")
+    server = third.worker()
+    t.same(third.shared_agent().code_and_output([program, "--reload", str(server)])[0], 0,
            "a node without a mount can be reloaded")
-    t.ok(third.server() != server and "stopping" not in third.log(),
+    t.ok(third.worker() != server and "stopping" not in third.log(),
          "a reload of a node without a mount replaces the worker without a stop")
-    third.eye().code_and_output(["kill", "-%d" % signal.SIGKILL, str(third.server())])
+    third.shared_agent().code_and_output(["kill", "-%d" % signal.SIGKILL, str(third.worker())])
     t.ok(t.comes_true(lambda: "without a mount, data in" in third.log().partition("has died")[2], 30),
          "the supervisor of a node without a mount replaces a dead worker")
     one.kill()

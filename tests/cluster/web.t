@@ -24,7 +24,7 @@ def hold_many(directory):
         list(pool.map(lambda number: t.flock_file("%s/n%05d" % (directory, number), t.EXCLUSIVE), range(MANY)))
 
 
-t.ACTS.update(hold_many=hold_many)
+t.AGENT_CALLS.update(hold_many=hold_many)
 
 
 WELL = "All is well"
@@ -175,17 +175,17 @@ def looks(one, page):
     b.run(one, "lockfs lock $M/%s --reason %s" % ("n" * 200, "r" * 200))
     page.shows("#locks th", "n" * 200)
     for width in 360, 920:
-        page.look(width, 800)
+        page.set_viewport(width, 800)
         t.same(page.evaluate("return document.documentElement.scrollWidth - document.documentElement.clientWidth"), 0,
                "at %d pixels long names do not make the page scroll sideways" % width)
     backgrounds = []
     for scheme in "dark", "light":
-        page.look(1280, 900, scheme)
+        page.set_viewport(1280, 900, scheme)
         backgrounds.append(int(re.search(r"\d+", page.evaluate("return getComputedStyle(document.body).backgroundColor"))[0]))
     t.ok(backgrounds[0] < 64 and backgrounds[1] > 192, "the page is dark or light as the browser prefers")
     t.same(page.evaluate("return performance.getEntriesByType('resource').map((entry) => entry.name)"
                          ".filter((name) => !name.startsWith(location.origin + location.pathname))"), [], "the page loads nothing from elsewhere")
-    t.same(page.complaints(), [], "the console has no error")
+    t.same(page.console_errors(), [], "the console has no error")
 
 
 # The names in the timeline that a marker touches.
@@ -202,7 +202,7 @@ def markers(one, page):
           "for _ in 1 2 3 4; do sleep 0.7; lockfs run --record $M/pool -- false; done; true")
     page.evaluate("document.querySelector('[data-range=\"1m\"]').click()")
     for width in 360, 920, 1280:
-        page.look(width, 900)
+        page.set_viewport(width, 900)
         page.evaluate("return new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
         t.wait_until(lambda: all(page.texts("#timeline [data-key='/pool'] " + part) for part in (".claim text", ".mark")))
         t.same(page.evaluate(COVERED), [], "at %d pixels no marker covers a name in the timeline" % width)
@@ -350,7 +350,7 @@ def body():
     b.run(one, "echo fence off >$M/.lockfs/settings; echo ttl 60 >$M/.lockfs/settings")
     servers(one, page, many_locks(one, page))
     t.ok(t.comes_true(lambda: t.cat("/proc/{0}/task/{0}/children".format(first.pid)) == ""), "a server that nobody watches stops reading")
-    t.same([text for text in page.complaints() if "Failed to load resource" not in text], [], "no script has failed")
+    t.same([text for text in page.console_errors() if "Failed to load resource" not in text], [], "no script has failed")
     page.close()
 
 

@@ -124,7 +124,7 @@ def _hold_many(lock, count):
     return [t.flock_file("%s/%04d%s" % (lock, number, " " * 250), t.SHARED) for number in range(count)]
 
 
-t.ACTS.update(hold_many=_hold_many, has_exact_size=has_exact_size, seek_end=seek_end)
+t.AGENT_CALLS.update(hold_many=_hold_many, has_exact_size=has_exact_size, seek_end=seek_end)
 
 
 def long_lists(node):

@@ -268,7 +268,7 @@ def resolver_stands_still():
         file.write("nameserver %s\noptions timeout:30 attempts:5\n" % address)
     subprocess.run(["mount", "--bind", path, "/etc/resolv.conf"], check=True)
     node = t.Node("--listen", address + ":7101").start()
-    other = t.Node("--listen", address + ":7102").start("--join", node.invite())
+    other = t.Node("--listen", address + ":7102").start("--join", node.new_join_token())
     name = t.status(other)["node"]
     other.stop()
     node.member("move", name, "node2.lockfs.test:7101")

@@ -266,7 +266,7 @@ def unseen_mounts():
     inside('nsenter --mount="$1" mount --bind "$0" "$0"')
     t.ok("busy" in inside('flock -n "$0" true').stderr, "flock is refused for a mount in a namespace without processes")
     t.same(inside('nsenter --mount="$1" grep -cF " $0 " /proc/self/mountinfo').stdout, "1\n", "the mount in that namespace is still there")
-    t.ok("busy" in inside('mount --bind /dev/null "$1"; flock -n "$0" true').stderr and node.says("cannot inspect"),
+    t.ok("busy" in inside('mount --bind /dev/null "$1"; flock -n "$0" true').stderr and node.wait_for_log("cannot inspect"),
          "flock is refused while the daemon cannot inspect a namespace, and the log says so")
 
 

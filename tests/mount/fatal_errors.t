@@ -52,7 +52,7 @@ def failed_sync():
     with open(flag, "w"):
         pass
     node.stop()
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.ok(result.returncode not in (0, None), "a start that cannot sync is refused")
     t.ok("Input/output error" in result.stderr and node.data in result.stderr,
          "a start that cannot sync names the error and the file")

@@ -985,8 +985,8 @@ def limits(node):
 
 
 def test():
-    t.ACTS.update(lock=lock, lock_file=lock_file, try_often=try_often, take_turns=take_turns,
-                  close_while_waiting=close_while_waiting)
+    t.AGENT_CALLS.update(lock=lock, lock_file=lock_file, try_often=try_often, take_turns=take_turns,
+                         close_while_waiting=close_while_waiting)
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (exclusion, two_files, closing, closed_while_waiting, conversion, never_free, queue,
                  turns, reader_tries, descendants, second_description,

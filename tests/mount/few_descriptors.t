@@ -58,7 +58,7 @@ def no_descriptors():
            "fcntl is refused with an error that apt does not ignore")
     t.same(t.run([t.BUILD + "/lockfs", "run", "-n", node.unlimited("run"), "true"]).returncode, 69,
            "`lockfs run` is refused")
-    t.ok(node.says("cannot identify its callers", 5), "the log says why locks are refused")
+    t.ok(node.wait_for_log("cannot identify its callers", 5), "the log says why locks are refused")
     t.same(t.outcome(t.Agent().unlink, node.unlimited("claimed")), "EBUSY", "a stranger still cannot remove a claim")
     agent.flock(held, fcntl.LOCK_UN)
     agent.unlink(node.unlimited("claimed"))

@@ -406,7 +406,7 @@ def unlimited(node):
 
 
 def test():
-    t.ACTS["locks_again"] = locks_again
+    t.AGENT_CALLS["locks_again"] = locks_again
     node = t.Node("--drain-timeout", "5").start()
     for part in (fifo, sharing, never_queued, ends, interrupted_often, killed_often, crosswise,
                  conversion, downgrade, inheritance, with_create, unlimited):

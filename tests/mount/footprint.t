@@ -100,8 +100,8 @@ def charge():
     leader, *followers, learner = (t.Node("--listen", "%s:%d" % (t.own_address(), 7101 + i)) for i in range(4))
     leader.start()
     for node in followers:
-        node.start("--join", leader.invite())
-    learner.start("--join", leader.invite("add", "--learner"))
+        node.start("--join", leader.new_join_token())
+    learner.start("--join", leader.new_join_token("add", "--learner"))
     t.wait_until(lambda: t.cat(leader.path(".lockfs", "members")).count(" voter ") == 3)
     check(leader, "the leader")
     check(followers[0], "a follower")

@@ -296,7 +296,7 @@ def ioctl_force(fd):
 
 
 def test():
-    t.ACTS.update(acquire_rw=acquire_rw, fcntl_file=fcntl_file, ioctl_force=ioctl_force)
+    t.AGENT_CALLS.update(acquire_rw=acquire_rw, fcntl_file=fcntl_file, ioctl_force=ioctl_force)
     node = t.Node("--drain-timeout", "5").start()
     for part in (of_all_kinds, of_token, who, own_file, nothing_there, several, waits_of_the_lost):
         t.note(part.__name__)

@@ -104,7 +104,7 @@ def unguarded():
 def refused(node, name, *words, code=t.EXIT_REFUSED):
     """A start that must not happen: its exit code, and a message that has one of these words."""
     before = t.mounts(node.mount)
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, code, name + ": the start is refused")
     t.ok(any(word in result.stderr for word in words), name + ": the message says why")
     t.ok(t.mounts(node.mount) in (before, before + [t.GUARD]), name + ": nothing is mounted")

@@ -142,7 +142,7 @@ def the_daemon():
     node = Blind().start()
     os.mkdir(node.path("job"))
     visible = ["setpriv", "--bounding-set", "-sys_ptrace"]
-    t.ok("busy" in t.run([*visible, "flock", "-n", node.path("job"), "true"]).stderr and node.says("cannot inspect"),
+    t.ok("busy" in t.run([*visible, "flock", "-n", node.path("job"), "true"]).stderr and node.wait_for_log("cannot inspect"),
          "flock of a lock directory is refused, since a hidden process may have a mount on it")
     path = node.path("signed.lock")
     # The holder writes its PID while the daemon sees it, and then executes a program that hides it.
@@ -150,7 +150,7 @@ def the_daemon():
                     'set -C; echo $$ >"$0"; exec %s cat' % AS_NOBODY, path])
     t.wait_until(lambda: echoes(holder))
     os.kill(node.worker_pid(), signal.SIGKILL)
-    node.says("took over")
+    node.wait_for_log("took over")
     t.wait_until(lambda: is_free(node.path("other.lock")))
 
     def has_ended():
@@ -177,13 +177,13 @@ def the_daemon():
 
     node = Blind()
     node.proc = "subset=pid"
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.run(["umount", "/proc"])
     t.ok(result.returncode and "subset=pid" in result.stderr, "the daemon says why it cannot start under subset=pid")
 
 
 def test():
-    t.ACTS.update(dumpable=lambda value: ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, value, 0, 0, 0))
+    t.AGENT_CALLS.update(dumpable=lambda value: ctypes.CDLL(None).prctl(PR_SET_DUMPABLE, value, 0, 0, 0))
     t.separately(the_tool, the_daemon)
 
 

@@ -20,7 +20,7 @@ def refused():
     t.same(node.stop(), 0, "the daemon works on a kernel with all capabilities")
     for name, mask in MASKS.items():
         node.environment["LOCKFS_TEST_STRIP"] = str(mask)
-        result = t.attempt(node)
+        result = t.start_refused(node)
         t.same(result.returncode, t.EXIT_REFUSED, name + " missing: the start is refused")
         t.ok("lock" in result.stderr.replace("lockfs", ""), name + " missing: the message says so")
         t.same(t.mounts(node.mount), [t.GUARD], name + " missing: nothing but the guard is left")

@@ -106,7 +106,7 @@ def labelled_run(node):
     tool(node, path)
     t.ok(b"revoked the claim of cat (user root, " in on_terminal("C.UTF-8", "break", path),
          "break says on a terminal whose claim it was")
-    t.ok(node.says("(cat)"), "the log names the command whose claim was broken")
+    t.ok(node.wait_for_log("(cat)"), "the log names the command whose claim was broken")
     running.communicate()
     waiter.finish()
     t.same(t.rows(path + "/holders")[0].marks, ["reason=next"], "a wait that is granted keeps its label")

@@ -150,7 +150,7 @@ def file_size():
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, hard))
     node = t.Node()
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same((result.returncode, "ulimit -f" in result.stderr), (t.EXIT_REFUSED, True),
            "a file size limit that is too low for the supervisor is named")
     resource.setrlimit(resource.RLIMIT_FSIZE, (8 << 20, hard))
@@ -171,7 +171,7 @@ def file_size():
 
 
 def test():
-    t.ACTS.update(open_many=open_many, fill_many=fill_many)
+    t.AGENT_CALLS.update(open_many=open_many, fill_many=fill_many)
     file_size()
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (one_content, names, settings, control_files, ancestors, handles):

@@ -177,7 +177,7 @@ def in_containers(node):
     t.ok(not one.does(take), "dotlockfile -p in a container does not get the host's lockfile")
     t.same(t.cat(lock), written, "the host's lockfile is unchanged after a container's attempt")
     t.ok(t.comes_true(lambda: os.listdir(path) == ["x.lock"]), "dotlockfile's temporary file is gone after its attempt")
-    t.ok(node.says("(dotlockfile) was kept from removing a lockfile") and "files/contained/x.lock: " in node.log(),
+    t.ok(node.wait_for_log("(dotlockfile) was kept from removing a lockfile") and "files/contained/x.lock: " in node.log(),
          "the log names the lockfile that a container was kept from removing")
     busy = "Device or resource busy"
     for command, why in (("rm -f L", busy), ("mv L L2", busy), ("echo 1 >>L", "I/O error"),

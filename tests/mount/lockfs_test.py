@@ -405,15 +405,15 @@ def enter_uptime(ahead_s):
     """Puts this single-threaded process and its children into a time namespace that is `ahead_s` ahead."""
     if not ahead_s:
         return
-    check(_libc.unshare(CLONE_NEWTIME))
+    check_libc(_libc.unshare(CLONE_NEWTIME))
     with open("/proc/self/timens_offsets", "w") as file:
         file.write("monotonic %d 0\nboottime %d 0\n" % (ahead_s, ahead_s))
     fd = os.open("/proc/self/ns/time_for_children", os.O_RDONLY | os.O_CLOEXEC)
-    check(_libc.setns(fd, CLONE_NEWTIME))
+    check_libc(_libc.setns(fd, CLONE_NEWTIME))
     os.close(fd)
 
 
-def check(result):
+def check_libc(result):
     """Raises OSError if a call of the C library has failed."""
     if result != 0:
         number = ctypes.get_errno()
@@ -485,7 +485,7 @@ class Node:
         with open(self.log_path, errors="replace") as file:
             return file.read()
 
-    def says(self, text, timeout_s=60):
+    def wait_for_log(self, text, timeout_s=60):
         """Waits for the text in the log, or raises. The daemon may write it after it has answered the call."""
         if not comes_true(lambda: text in self.log(), timeout_s):
             raise WaitTimeout("%s does not say %r" % (os.path.basename(self.log_path), text))
@@ -513,12 +513,12 @@ class Node:
         """Runs `lockfs member`. Returns its exit code and its output."""
         return code_and_output(self.member_argv(*words))
 
-    def invite(self, *words):
+    def new_join_token(self, *words):
         """Returns a join token from `lockfs member` with these words, by default `add`."""
-        code, said = self.member(*(words or ["add"]), "--print-only")
+        code, output = self.member(*(words or ["add"]), "--print-only")
         if code != 0:
-            raise RuntimeError(said)
-        return said.splitlines()[0]  # a warning may follow
+            raise RuntimeError(output)
+        return output.splitlines()[0]  # a warning may follow
 
     def is_up(self):
         lines = _mount_lines(self.mount)
@@ -622,7 +622,7 @@ def daemon_pids(directory):
     return found
 
 
-def attempt(node, *options, timeout_s=20):
+def start_refused(node, *options, timeout_s=20):
     """Runs a daemon that should refuse to start. Returns the result of run()."""
     result = run(node.argv(*options), timeout_s, env=dict(os.environ, **node.environment))
     note("lockfsd said: " + result.stderr.strip())
@@ -655,24 +655,24 @@ def _unmount_below(directory):
 class Agent:
     """
     A separate process that makes calls for the test. agent.open(path, flags), agent.flock(fd,
-    operation) and so on run the function of `os` or of ACTS in that process, and return or raise
+    operation) and so on run the function of `os` or of AGENT_CALLS in that process, and return or raise
     what it does. agent.begin("flock", ...) only starts the call: see ready() and finish().
     """
 
     def __init__(self, uid=None, umask=None):
         mine, theirs = socket.socketpair()
-        self.pid = self.pid_here = os.fork()
+        self.pid = self.outer_pid = os.fork()
         if self.pid == 0:
             serve(theirs, uid, umask)
         theirs.close()
-        self._become(mine, None)
+        self._attach(mine, None)
         self.getpid()
 
-    def _become(self, sock, parent):
+    def _attach(self, sock, parent):
         self.socket = sock
         self.parent = parent
         self.busy = False
-        self.lives = True
+        self.is_alive = True
         _agents.append(self)
 
     def child(self):
@@ -683,8 +683,8 @@ class Agent:
         theirs.close()
         child = Agent.__new__(Agent)
         child.pid = self.finish()
-        child.pid_here = pid_here(self.pid_here, child.pid)
-        child._become(mine, self)
+        child.outer_pid = outer_pid(self.outer_pid, child.pid)
+        child._attach(mine, self)
         return child
 
     def begin(self, name, *args):
@@ -712,14 +712,14 @@ class Agent:
         return lambda *args: self.begin(name, *args).finish()
 
     def signal(self, number):
-        os.kill(self.pid_here, number)
+        os.kill(self.outer_pid, number)
 
     def is_paused(self):
         """Whether the fencer has paused the agent by now. A paused agent answers no call."""
-        return _state(self.pid_here) == "t"
+        return _state(self.outer_pid) == "t"
 
     def is_dead(self):
-        return _state(self.pid_here) == "Z"
+        return _state(self.outer_pid) == "Z"
 
     def is_killed(self):
         """Waits for somebody else, such as the fencer, to kill the agent. Returns whether that has happened."""
@@ -727,18 +727,18 @@ class Agent:
 
     def kill(self):
         """Kills the agent by SIGKILL, and waits until it has ended."""
-        if not self.lives:
+        if not self.is_alive:
             return
-        self.lives = False
+        self.is_alive = False
         if self in _agents:
             _agents.remove(self)
         try:
-            os.kill(self.pid_here, signal.SIGKILL)
+            os.kill(self.outer_pid, signal.SIGKILL)
         except ProcessLookupError:
             pass
         if self.parent is None:
             os.waitpid(self.pid, 0)
-        elif self.parent.lives and not self.parent.busy:
+        elif self.parent.is_alive and not self.parent.busy:
             self.parent.waitpid(self.pid, 0)
         self.socket.close()
 
@@ -751,7 +751,7 @@ def forget_agent(agent):
     _agents.remove(agent)
 
 
-def pid_here(parent, number):
+def outer_pid(parent, number):
     """Returns our pid for the child of `parent` that has the pid `number` in its own pid namespace."""
     for name in os.listdir("/proc"):
         if not name.isdigit():
@@ -812,7 +812,7 @@ def serve(sock, uid, umask):
                 os.close(fds[0])
                 answer = ("value", pid)
             else:
-                answer = _act(name, args)
+                answer = _call_by_name(name, args)
             data = pickle.dumps(answer)
             sock.sendall(struct.pack("I", len(data)) + data)
     except (EOFError, ConnectionError):
@@ -823,9 +823,9 @@ def serve(sock, uid, umask):
         os._exit(0)
 
 
-def _act(name, args):
+def _call_by_name(name, args):
     try:
-        call = ACTS[name] if name in ACTS else getattr(os, name)
+        call = AGENT_CALLS[name] if name in AGENT_CALLS else getattr(os, name)
         return ("value", call(*args))
     except OSError as error:
         return ("errno", error.errno)
@@ -833,17 +833,17 @@ def _act(name, args):
         return ("error", traceback.format_exc())
 
 
-def _number(fd, code):
+def _ioctl_number(fd, code):
     return struct.unpack("q", fcntl.ioctl(fd, code, b"\0" * 8))[0]
 
 
 def token_of(fd):
     """The token of this handle's claim."""
-    return _number(fd, IOC_TOKEN)
+    return _ioctl_number(fd, IOC_TOKEN)
 
 
 def lease_of(fd):
-    return _number(fd, IOC_LEASE)
+    return _ioctl_number(fd, IOC_LEASE)
 
 
 def on_loss(fd, number):
@@ -866,7 +866,7 @@ def give_back(fd, holder, token=0):
 
 
 def unknown_ioctl(fd):
-    return _number(fd, 2 << 30 | 8 << 16 | ord("L") << 8 | 99)
+    return _ioctl_number(fd, 2 << 30 | 8 << 16 | ord("L") << 8 | 99)
 
 
 def flock(fd, operation):
@@ -906,7 +906,7 @@ def poll_loss(fd, timeout_ms):
 def in_thread(name, args):
     """Makes the call in a second thread of this process."""
     answers = []
-    thread = threading.Thread(target=lambda: answers.append(_act(name, args)))
+    thread = threading.Thread(target=lambda: answers.append(_call_by_name(name, args)))
     thread.start()
     thread.join()
     if answers[0][0] == "errno":
@@ -942,7 +942,7 @@ def make_unlimited(path):
 
 
 # What an agent can do beside what `os` can. A test may add to it before it makes its agents.
-ACTS = {
+AGENT_CALLS = {
     "acquire": acquire, "cat": cat, "flock": flock, "flock_file": flock_file, "force": force,
     "in_thread": in_thread, "lease_of": lease_of, "lock_range": lock_range,
     "make_unlimited": make_unlimited, "on_loss": on_loss, "plain": plain, "poll_loss": poll_loss,
@@ -1031,12 +1031,12 @@ def _remove_all():
 
 
 # A line of a daemon's log with one of these texts is no crash, since the test has provoked it.
-provoked = []
+expected_crashes = []
 
 
 def _report_daemon_crashes():
     for path in filter(os.path.isfile, glob.glob(_base + "/*.log")):
-        lines = [line for line in cat(path).splitlines() if not any(text in line for text in provoked)]
+        lines = [line for line in cat(path).splitlines() if not any(text in line for text in expected_crashes)]
         _report_crash(os.path.basename(path), "\n".join(lines))
     for process in _daemons:
         report_fatal_signal("lockfsd", process.poll())
@@ -1071,7 +1071,7 @@ def _wait_for_child(child, timeout_s):
 
 def _enter_namespaces():
     """Returns in process 1 of new PID and mount namespaces. The caller stays outside, and exits as that process does."""
-    outer_pid = os.getpid()
+    caller_pid = os.getpid()
     if _libc.unshare(CLONE_NEWPID) != 0:
         print("Bail out! cannot create a PID namespace, which needs root: " + os.strerror(ctypes.get_errno()))
         sys.exit(1)
@@ -1081,15 +1081,15 @@ def _enter_namespaces():
         os._exit(_wait_for_child(janitor, math.inf))
     # If somebody kills the caller or its whole process group, the janitor survives and cleans up.
     os.setsid()
-    check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM))
-    check(_libc.unshare(CLONE_NEWNS))
+    check_libc(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGTERM))
+    check_libc(_libc.unshare(CLONE_NEWNS))
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     subprocess.run(["mount", "-t", "proc", "proc", "/proc"], check=True)
     # If the machine runs lockfs, the tool must not find those mounts, nor may our copies keep them alive.
     run(["umount", "-lci", "--all", "--types", "fuse.lockfs"])
     # The next process is the test. It gets the caller's PID, which no other running test has, so that
     # it can derive addresses and ports from it.
-    put("/proc/sys/kernel/ns_last_pid", str(outer_pid - 1))
+    put("/proc/sys/kernel/ns_last_pid", str(caller_pid - 1))
 
 
 def _janitor(limit_s):

@@ -90,7 +90,7 @@ def metrics_server():
 def as_json():
     mount = os.fsdecode(os.fsencode(t.base()) + '/a"b\\c\nä.mnt'.encode())
     node = t.Node("--log-format", "json", mount=mount).start()
-    refusal = json.loads(t.attempt(node).stderr)
+    refusal = json.loads(t.start_refused(node).stderr)
     t.same((refusal["level"], refusal["priority"]), ("error", 3), "a start that fails says so in JSON")
     node.stop()
     lines = [json.loads(line) for line in node.log().splitlines()]
@@ -100,7 +100,7 @@ def as_json():
     t.same((serves["level"], serves["priority"]), ("info", 6), "a JSON line has the priority of syslog")
     t.ok(datetime.datetime.fromisoformat(serves["time"]).tzinfo, "a JSON line has a time with its zone")
     t.ok('/a"b\\\\c\\x0aä.mnt' in serves["message"], "odd names read as they do in text")
-    t.same(t.attempt(node, "--log-format", "xml").returncode, t.EXIT_USAGE, "an unknown --log-format is refused")
+    t.same(t.start_refused(node, "--log-format", "xml").returncode, t.EXIT_USAGE, "an unknown --log-format is refused")
 
 
 def to_journal(log_format, beginning):

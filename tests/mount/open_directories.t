@@ -109,7 +109,7 @@ def refusals(node):
 
 def deaths(node):
     waiter = waiter_at(node.path("job"))
-    t.ok(node.says("process %d (" % waiter.pid) and node.says("waits for flock of a directory"),
+    t.ok(node.wait_for_log("process %d (" % waiter.pid) and node.wait_for_log("waits for flock of a directory"),
          "the log names who waits")
     t.ok("(%d) waits for flock of a directory" % waiter.pid in doctor(node), "the doctor names who waits")
 
@@ -165,7 +165,7 @@ def ends():
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in reversed(pids):
             os.kill(pid, number)
-    t.ok(node.says("the flock blocker exited while directories were open"), "the log tells of the loss of both")
+    t.ok(node.wait_for_log("the flock blocker exited while directories were open"), "the log tells of the loss of both")
     os.listdir(node.path("files"))
     t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
     with stopped_keeper(node):
@@ -187,7 +187,7 @@ def without_blocker():
     node = Restricted("setpriv", "--bounding-set", "-dac_read_search").start()
     t.fails("EACCES", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
     t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
-    t.ok(node.says("cannot block it: lockfsd lacks CAP_DAC_READ_SEARCH"), "the log says what is missing")
+    t.ok(node.wait_for_log("cannot block it: lockfsd lacks CAP_DAC_READ_SEARCH"), "the log says what is missing")
     t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no blocking flocks")
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
            "without blocking flocks, mkdir -p finds its way back")
@@ -195,7 +195,7 @@ def without_blocker():
     node = Restricted(t.BUILD + "/tests/mount/helpers/refuse", "open_by_handle_at", "1").start()
     said = doctor(node)
     t.ok("granted locally" in said and "privileges" not in said, "under a container's filter, the doctor blames no privilege")
-    t.ok(node.says("cannot block it: a system call filter"), "the log names the filter as the cause")
+    t.ok(node.wait_for_log("cannot block it: a system call filter"), "the log names the filter as the cause")
 
     limit = 256
     node = Restricted("prlimit", "--nofile=%d" % limit, "setpriv", "--bounding-set", "-sys_resource").start()
@@ -205,7 +205,7 @@ def without_blocker():
         fds.append(t.outcome(os.open, node.path("files", str(number)), DIRECTORY))
     t.same(fds[-1], "ENOLCK", "without descriptors for its blocking flock, no directory opens")
     fds = [fd for fd in fds if fd != "ENOLCK"]
-    t.ok(node.says("cannot block flock on them: Too many open files"), "the log says that descriptors are short")
+    t.ok(node.wait_for_log("cannot block flock on them: Too many open files"), "the log says that descriptors are short")
     for fd in fds:
         os.close(fd)
     t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "blocking flocks return with the descriptors")
@@ -221,7 +221,7 @@ def many_locks():
 
 
 def main():
-    t.provoked.append("has died (Killed)")
+    t.expected_crashes.append("has died (Killed)")
     silent = t.Node().start()
     os.listdir(silent.mount)
     with stopped_keeper(silent):

@@ -24,7 +24,7 @@ def under(name, port):
         t.Node("--name", "n%d" % i, "--listen", "%s:%d" % (t.own_address(), port + i), environment=environment)
         for i in range(3))
     first.start()
-    second.spawn("--join", first.invite("add", "--learner"))
+    second.spawn("--join", first.new_join_token("add", "--learner"))
     t.wait_until(lambda: second.is_up() or second.process.poll() is not None)
     t.ok(locks(second), name + ": a machine invites, and another one joins")
     t.same(first.member("rekey")[0], 0, name + ": the key can be changed")
@@ -36,7 +36,7 @@ def under(name, port):
     second.stop()
     first.stop()
     restored.start("--restore", backup, "--others-stopped")
-    t.ok(locks(restored) and restored.invite(), name + ": a restored cluster locks and invites")
+    t.ok(locks(restored) and restored.new_join_token(), name + ": a restored cluster locks and invites")
 
 
 def test():

@@ -188,7 +188,7 @@ def row_21_killed_with_many_claims(node):
 
 
 def many_claims():
-    t.ACTS.update(claim_many=claim_many)
+    t.AGENT_CALLS.update(claim_many=claim_many)
     row_21_killed_with_many_claims(t.Node().start())
 
 

@@ -92,7 +92,7 @@ def control_files(node, root, other):
     t.same((said.returncode, "quota" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
            "lockfs status names the user's quota, and does not refer to itself")
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
-    t.same(node.says(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
+    t.same(node.wait_for_log(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
     greedy.kill()
     t.ok(t.comes_true(lambda: used(node, "control_readers") == 1),
          "the greedy user's control files are closed when the process ends")
@@ -138,7 +138,7 @@ def lock_bytes(fds, count):
 
 
 def test():
-    t.ACTS.update(open_many=open_many, open_names=open_names, lock_bytes=lock_bytes)
+    t.AGENT_CALLS.update(open_many=open_many, open_names=open_names, lock_bytes=lock_bytes)
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
     root, other = t.Agent(), t.Agent(uid=OTHER)
     for part in (control_files, names, files, byte_ranges):

@@ -124,7 +124,7 @@ def ways_to_end(node):
 
 
 def users(node):
-    t.ACTS["run"] = run
+    t.AGENT_CALLS["run"] = run
     alice, bob = t.Agent(ALICE), t.Agent(BOB)
     path = node.path("alice.lock")
     alice.close(alice.open(path, os.O_CREAT, 0o644))
@@ -240,7 +240,7 @@ def backup(node):
     t.put(saved, text, os.O_WRONLY | os.O_CREAT)
     t.put(damaged, text.replace(":UTC", ":UTC x", 1), os.O_WRONLY | os.O_CREAT)
     line = 1 + text[:text.index(":UTC")].count("\n")
-    refused = t.attempt(t.Node(), "--restore", damaged, "--others-stopped")
+    refused = t.start_refused(t.Node(), "--restore", damaged, "--others-stopped")
     t.ok(refused.returncode and "is damaged or truncated, at or before line %d;" % line in refused.stderr,
          "a backup with a damaged record is refused, by its line")
     restored = t.Node().start("--restore", saved, "--others-stopped")

@@ -58,7 +58,7 @@ def needed_calls():
     for call in ("statx", "getrandom", "memfd_create", "pidfd_open", "pidfd_send_signal"):
         for error in (errno.ENOSYS, errno.EPERM):
             node.wrapper = refusing(call, error)
-            result = t.attempt(node)
+            result = t.start_refused(node)
             t.ok(result.returncode == 69 and call + "(2) is refused" in result.stderr,
                  "the daemon names %s if that fails with %s" % (call, errno.errorcode[error]))
     t.same(os.listdir(node.data), [], "a daemon that lacks a call writes no data")
@@ -68,7 +68,7 @@ def needed_calls():
 
     # statx(2) succeeds without a mount id, as it does on Linux 4.18.
     node.wrapper = ["setarch", "--uname-2.6", *refusing("statx", 0)]
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.ok(result.returncode == 69 and "is too old" in result.stderr and "needs Linux 5.8" in result.stderr,
          "the daemon says that a kernel without mount ids is too old")
 

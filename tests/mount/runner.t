@@ -82,7 +82,7 @@ def crashes():
     for what, body in {
             "a failed assertion early in a log": assertion,
             "a crash that the supervisor repairs": "node = t.Node().start(); os.kill(node.worker_pid(), t.signal.SIGILL); "
-                                                   "node.says('takes over'); t.eventually(t.status, node)",
+                                                   "node.wait_for_log('takes over'); t.eventually(t.status, node)",
             "a silent crash of a daemon": "node = t.Node(); node.argv = lambda: ['sh', '-c', 'ulimit -c 0; kill -SEGV $$']; "
                                           "node.spawn(); node.wait()",
             "ASan's report in captured output": "t.shell('echo ==7==ERROR: AddressSanitizer: overflow >&2')",
@@ -158,7 +158,7 @@ def waits():
     t.same(t.wait_until(lambda: "Each"), "Each", "wait_until() returns the value of its condition")
     t.same(t.comes_true(list, 0), [], "comes_true() returns the last value at its timeout")
     t.ok(raises(t.WaitTimeout, t.outcome, t.wait_until, list, 0), "wait_until() raises at its timeout, also in outcome()")
-    t.ok(raises(t.WaitTimeout, t.Node().says, "x", 0), "says() raises at its timeout")
+    t.ok(raises(t.WaitTimeout, t.Node().wait_for_log, "x", 0), "wait_for_log() raises at its timeout")
     t.ok(raises(t.WaitTimeout, lambda: t.eventually(os.stat, "", timeout_s=0)), "eventually() raises at its timeout")
     for wait in (t.wait_until, t.comes_true):
         t.ok(raises(TypeError, wait, lambda: t.outcome(os.stat, "")), wait.__name__ + "() refuses the name of an errno")

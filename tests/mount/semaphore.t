@@ -310,7 +310,7 @@ def hold_often(path, inside, number, seed, rounds):
 
 
 def test():
-    t.ACTS["hold_often"] = hold_often
+    t.AGENT_CALLS["hold_often"] = hold_often
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (by_creating, tokens, sharing, waiting, ranges, refused_for_nothing,
                  never_more):

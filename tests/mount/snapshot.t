@@ -99,11 +99,11 @@ def refusals(node):
     with open(name, "r+b") as file:
         file.seek(at)
         file.write(bytes([good[at] ^ 4]))
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a start with a damaged snapshot is refused")
     t.ok(name in result.stderr and "byte " in result.stderr, "the refusal names the damaged snapshot and the byte")
     os.rename(name, name + "-away")
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a start without its snapshot is refused")
     t.ok(node.data + "/log-" in result.stderr, "the refusal names the missing part of the log")
     with open(name, "wb") as file:

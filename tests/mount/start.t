@@ -83,7 +83,7 @@ def wrong_directory():
     node = t.Node()
     with open(os.path.join(node.data, "important"), "w"):
         pass
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a directory with somebody else's files is refused as data")
     t.ok("important" in result.stderr, "the refusal names a foreign file in the data directory")
     t.same(os.listdir(node.data), ["important"], "nothing is written to a foreign directory")
@@ -91,12 +91,12 @@ def wrong_directory():
 
     absent = t.Node()
     os.rmdir(absent.mount)
-    t.same(t.attempt(absent).returncode, t.EXIT_REFUSED, "a start without a mount point is refused")
+    t.same(t.start_refused(absent).returncode, t.EXIT_REFUSED, "a start without a mount point is refused")
     t.same(os.listdir(absent.data), [], "a start without a mount point leaves nothing in the data directory")
 
 
 def refused(node, what, *words, options=()):
-    result = t.attempt(node, *options)
+    result = t.start_refused(node, *options)
     t.same(result.returncode, t.EXIT_REFUSED, what + ": the start is refused")
     t.ok(all(word in result.stderr for word in words), "a refused start says why")
 
@@ -117,7 +117,7 @@ def of_several():
         t.same((code, "cannot listen" in said), (t.EXIT_REFUSED, True),
                "lockfs member add refuses an address that is in use")
         node.stop()
-        join = ["--join", node.start("--listen", t.own_address() + ":7101").invite()]
+        join = ["--join", node.start("--listen", t.own_address() + ":7101").new_join_token()]
         refused(other, "a join with a port that is in use", "cannot listen", options=[*join, "--listen", address])
     t.same(other.start(*join, "--listen", t.own_address() + ":7102").stop(), 0,
            "the join token still works with another port")
@@ -140,7 +140,7 @@ def killed_first_start():
 def failed_first_start():
     """Nothing is left that would refuse other settings, other data, or a join token."""
     first = t.Node("--listen", t.own_address() + ":7105").start()
-    join = ["--join", first.invite("add", "--learner", "--uses", "2")]
+    join = ["--join", first.new_join_token("add", "--learner", "--uses", "2")]
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = "127.0.0.1:%d" % taken.getsockname()[1]
         for option, then in (("--listen", join), ("--metrics-listen", ["--ttl", "20"])):
@@ -171,15 +171,15 @@ def failed_join():
     """A machine is cloned after its join has failed. All of it is on the loopback interface."""
     node, other, clone = t.Node().start(), t.Node(), t.Node()
     host = t.own_address()
-    expired = node.invite("add", "--address", host + ":7103", "--valid", "1ms")
+    expired = node.new_join_token("add", "--address", host + ":7103", "--valid", "1ms")
     t.ok(host in listens_on(7103), "a join token to a loopback address opens no port to the network")
     refused(other, "an expired join token", "expired", options=["--join", expired, "--listen", host + ":7104"])
     shutil.copytree(other.data, clone.data, ignore=shutil.ignore_patterns("original"), dirs_exist_ok=True)
     refused(other, "a cluster of its own after a failed join", "has not finished joining")
-    join = ["--join", node.invite()]
+    join = ["--join", node.new_join_token()]
     other.start(*join)
     t.ok(host in listens_on(7101), "a node that joins by loopback opens no port to the network")
-    clone.start("--join", node.invite("add", "--learner"), "--listen", host + ":7104")
+    clone.start("--join", node.new_join_token("add", "--learner"), "--listen", host + ":7104")
     t.ok(host not in listens_on(7104), "a learner opens no port, even with --listen")
     t.same(len(t.cat(node.path(".lockfs", "members")).splitlines()), 3, "the clone is a member of its own")
     t.same([one.stop() for one in (clone, other, node)], [0, 0, 0], "all three daemons stop with 0")
@@ -257,7 +257,7 @@ def foreign_proc():
     argv = node.argv()
     # LeakSanitizer needs the right /proc too.
     node.argv = lambda: ["env", "LSAN_OPTIONS=detect_leaks=0", "unshare", "--pid", "--fork", "--kill-child", *argv]
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, t.EXIT_REFUSED, "in a pid namespace without a /proc of its own: refused")
     t.ok("--mount-proc" in result.stderr, "the refusal of a foreign /proc names --mount-proc")
     t.same(os.listdir(node.data), [], "a start with a foreign /proc makes no data")
@@ -272,7 +272,7 @@ def foreign_snapshot():
     for name in os.listdir(other):
         if name.startswith("snapshot-"):
             os.rename(os.path.join(other, name), os.path.join(node.data, name))
-    result = t.attempt(node)
+    result = t.start_refused(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a snapshot of another cluster: refused")
     t.ok("what was recovered from disk is not a log" in result.stderr,
          "the refusal says that snapshot and log do not fit")

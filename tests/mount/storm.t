@@ -94,7 +94,7 @@ def storm(directory, seed, seconds):
 
 def random_calls():
     """Many processes lock, wait, give up, unlink and die. In the end nothing is left of them."""
-    t.ACTS["storm"] = storm
+    t.AGENT_CALLS["storm"] = storm
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
     rng = random.Random(seed)

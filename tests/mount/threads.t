@@ -47,7 +47,7 @@ def agent_with_number():
 
 
 def test():
-    t.ACTS.update(lock_often=lock_often, lock_as_number=lock_as_number)
+    t.AGENT_CALLS.update(lock_often=lock_often, lock_as_number=lock_as_number)
     refused = t.base() + "/refused"
     node = t.Node(environment=dict(t.preload("no_thread_pidfd"), LOCKFS_TEST_FLAG=refused)).start()
     node.make_unlimited()

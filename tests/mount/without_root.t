@@ -70,7 +70,7 @@ class User:
     def data_directories(self):
         return sorted(map(os.path.dirname, glob.glob(self.home + "/.local/state/lockfsd/*/*/cluster")))
 
-    def server(self):
+    def worker(self):
         return int(self.does("sed -n 's/^pid //p' locks/.lockfs/status"))
 
     def signal_all(self, *numbers):
@@ -228,9 +228,9 @@ def daily_use():
     who = directories(user, "with user namespaces")
     fd = who.open(user.mount + "/files/d", DIRECTORY)
     job = user.begin("exec flock locks/job sh -c 'echo; exec sleep 600'")
-    server = user.server()
+    server = user.worker()
     os.kill(server, signal.SIGKILL)
-    t.ok(user.server() != server and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the worker")
+    t.ok(user.worker() != server and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the worker")
     t.same(t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN", "a blocking flock outlasts it, too")
     who.close(fd)
     user.does("lockfs break locks/job")
@@ -339,7 +339,7 @@ def renamed_machine():
     machine.does("lockfsd ~/locks; mkdir locks/job")
     data, = user.data_directories()
     subprocess.run([*machine.enter, "hostname", "new"], check=True)
-    t.same(machine.run("lockfsd --reload %d" % machine.server())[0], 0, "a daemon reloads after the host name has changed")
+    t.same(machine.run("lockfsd --reload %d" % machine.worker())[0], 0, "a daemon reloads after the host name has changed")
     machine.stop()
     for name, machine_id, what in ("new", "a", "host name"), ("old", "b", "ID in memory"):
         machine = Machine(user, name, machine_id)

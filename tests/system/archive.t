@@ -36,7 +36,7 @@ class Machine:
         return ["env", "-i", "LANG=en_US.UTF-8", "TERM=xterm", shutil.which("chroot"), self.root, *words]
 
     def outside(self, *argv):
-        return tuple(self.node.eye().code_and_output(list(argv)))
+        return tuple(self.node.shared_agent().code_and_output(list(argv)))
 
     def lockfs(self, *words):
         return self.outside(*self.argv("/bin/lockfs", *words))
@@ -50,7 +50,7 @@ class Machine:
             t.note(said)
         return said
 
-    def server(self):
+    def worker(self):
         return int(t.cat(self.root + "/var/lib/lockfs/lock"))
 
     def is_excluded(self):
@@ -71,13 +71,13 @@ def make_cluster(first, second):
 def lock_and_live_restart(first, second):
     """The command that holds the lock is the server of the page."""
     holder = first.spawn(*first.argv("/bin/lockfs", "run", "/locks/job", "--", "/bin/lockfs", "web"))
-    first.node.says("http://")
+    first.node.wait_for_log("http://")
     t.ok(second.is_excluded(), "lockfs run excludes the other machine")
-    before = first.server()
+    before = first.worker()
     first.node.init.run("kill", "-KILL", str(before))
-    t.wait_until(lambda: t.outcome(first.server) != before and first.lockfs("ls")[0] == 0)
+    t.wait_until(lambda: t.outcome(first.worker) != before and first.lockfs("ls")[0] == 0)
     t.ok(second.is_excluded() and holder.poll() is None, "the lock survives a live restart")
-    t.same(first.outside(*first.argv("/sbin/lockfsd", "--reload", str(first.server())))[0], 0, "a reload succeeds")
+    t.same(first.outside(*first.argv("/sbin/lockfsd", "--reload", str(first.worker())))[0], 0, "a reload succeeds")
     t.ok(second.is_excluded() and holder.poll() is None, "the lock survives the reload")
     return holder
 

@@ -50,12 +50,12 @@ def test():
     said = arm.init.code_and_output([folders["arm64"] + "/bin/lockfs", "ls", arm.path("by-hand")])[1]
     if not t.ok("reason: " + NAME in said, "the tool for arm64 lists a lock"):
         t.note(said)
-    first.eye().put(first.path("files", NAME), NAME, t.PLAIN)
+    first.shared_agent().put(first.path("files", NAME), NAME, t.PLAIN)
     t.same(arm.cat("files", NAME), NAME, "arm64 reads a file that amd64 has written")
     for holder, other in ((arm, first), (second, arm)):
         name = NAME + holder.name
         holder.agent().flock_file(holder.path(name), t.EXCLUSIVE)
-        t.same(t.outcome(other.eye().flock_file, other.path(name), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
+        t.same(t.outcome(other.shared_agent().flock_file, other.path(name), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
                "a lock of %s excludes %s" % (holder.name, other.name))
 
     t.wait_until(lambda: len(digests(first)) == 3, 180)
@@ -63,10 +63,10 @@ def test():
          "all three have equal digests while arm64 leads")
     t.note(repr(digests(first)))
 
-    before = arm.server()
+    before = arm.worker()
     os.kill(arm.worker_pid(), signal.SIGKILL)
-    t.wait_until(lambda: t.outcome(arm.server) != before and arm.serves(), 120)
-    t.same(t.outcome(first.eye().flock_file, first.path(NAME + arm.name), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
+    t.wait_until(lambda: t.outcome(arm.worker) != before and arm.serves(), 120)
+    t.same(t.outcome(first.shared_agent().flock_file, first.path(NAME + arm.name), t.EXCLUSIVE | t.NONBLOCK), "EAGAIN",
            "a lock on arm64 survives a live restart")
 
 

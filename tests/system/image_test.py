@@ -85,7 +85,7 @@ def _busybox_root():
 
 def _enter_group(path):
     t.put(path + "/cgroup.procs", "0")
-    t.check(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWCGROUP))
+    t.check_libc(ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWCGROUP))
 
 
 def _run_script(script, environment, timeout_s):
@@ -94,7 +94,7 @@ def _run_script(script, environment, timeout_s):
     return result.returncode, result.stdout.strip()
 
 
-t.ACTS.update(enter_group=_enter_group, run_script=_run_script)
+t.AGENT_CALLS.update(enter_group=_enter_group, run_script=_run_script)
 
 
 class Machine:

@@ -87,7 +87,7 @@ class Container:
             raise RuntimeError("the container does not boot")
 
     def _is_up(self):
-        self.systemd = t.outcome(t.pid_here, self.process.pid, 1) if self._has_init() else None
+        self.systemd = t.outcome(t.outer_pid, self.process.pid, 1) if self._has_init() else None
         return self.systemd and self.output("systemctl is-system-running --wait") in ("running", "degraded")
 
     def _has_init(self):

@@ -111,7 +111,7 @@ def _list(fd):
     os.lseek(fd, 0, os.SEEK_SET)
     buffer = ctypes.create_string_buffer(4096)
     size = _libc.getdents64(fd, buffer, len(buffer))
-    t.check(min(size, 0))
+    t.check_libc(min(size, 0))
     names, at = [], 0
     while at < size:
         names.append(ctypes.string_at(ctypes.addressof(buffer) + at + 19).decode())
@@ -596,4 +596,4 @@ def take_and_keep(number, paths, plan, in_root):
     client.close()
 
 
-t.ACTS.update(run_client=run_client, take_and_keep=take_and_keep, read_back=read_back)
+t.AGENT_CALLS.update(run_client=run_client, take_and_keep=take_and_keep, read_back=read_back)

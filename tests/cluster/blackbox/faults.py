@@ -184,28 +184,28 @@ class Faults:
 
     def pause_worker(self):
         machine = self.victim()
-        self.pause(machine, machine.server())
+        self.pause(machine, machine.worker())
 
     def pause_both(self):
         self.pause(self.victim(), None)
 
     def kill_worker(self):
         machine = self.victim()
-        machine.signal(signal.SIGKILL, machine.server())
+        machine.signal(signal.SIGKILL, machine.worker())
 
     def kill_worker_often(self, machine=None):
         machine = machine or self.victim()
         for _ in range(8):
-            machine.signal(signal.SIGKILL, machine.server())
+            machine.signal(signal.SIGKILL, machine.worker())
             time.sleep(self.rng.uniform(0.05, 0.6))
 
     def kill_all_workers(self):
-        for machine, pids in [(machine, machine.server()) for machine in self.established()]:
+        for machine, pids in [(machine, machine.worker()) for machine in self.established()]:
             machine.signal(signal.SIGKILL, pids)
 
     def kill_supervisor(self):
         machine = self.victim()
-        machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.server()))
+        machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.worker()))
 
     def kill_both(self):
         self.victim().kill()
@@ -223,17 +223,17 @@ class Faults:
 
     def reload(self, machine=None):
         machine = machine or self.victim()
-        for pid in machine.server():
+        for pid in machine.worker():
             self.say("  ", *machine.run(40, t.for_all_users(t.LOCKFSD), "--reload", pid))
 
     def take_over(self):
         machine = self.victim()
-        before = supervised_test.starts(machine.node)
+        before = supervised_test.worker_starts(machine.node)
         if self.rng.random() < 0.25:
             self.reload(machine)
         else:
-            machine.signal(signal.SIGKILL, machine.server())
-        if not patiently(lambda: supervised_test.starts(machine.node) > before and machine.serves(), 60):
+            machine.signal(signal.SIGKILL, machine.worker())
+        if not patiently(lambda: supervised_test.worker_starts(machine.node) > before and machine.serves(), 60):
             raise RuntimeError("%s: no worker takes over" % machine)
 
     def freeze_disk(self):

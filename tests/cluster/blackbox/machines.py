@@ -36,7 +36,7 @@ def _daemon_pids(program):
             if name.isdigit() and t.outcome(os.readlink, "/proc/%s/exe" % name).startswith(program)]
 
 
-t.ACTS.update(daemon_pids=_daemon_pids)
+t.AGENT_CALLS.update(daemon_pids=_daemon_pids)
 
 
 class Machine:
@@ -64,7 +64,7 @@ class Machine:
 
     def outside(self, path):
         """The path by which a process of the test reaches a file of this machine."""
-        return "/proc/%d/root%s" % (self.node.init.pid_here, path)
+        return "/proc/%d/root%s" % (self.node.init.outer_pid, path)
 
     # ---- programs
 
@@ -73,7 +73,7 @@ class Machine:
         killed, so the program is left behind, and the code is None."""
         seconds *= t.SLOW
         with tempfile.TemporaryFile(dir=t.base()) as out:
-            child = subprocess.Popen(["nsenter", "-t", str(self.node.init.pid_here), "-m", "-n", "-p", "-u",
+            child = subprocess.Popen(["nsenter", "-t", str(self.node.init.outer_pid), "-m", "-n", "-p", "-u",
                                       "timeout", "-s", "KILL", str(seconds), *map(str, argv)],
                                      stdin=subprocess.DEVNULL, stdout=out, stderr=out)
             try:
@@ -115,7 +115,7 @@ class Machine:
         with self.init_lock:
             return self.node.init.daemon_pids(self.node.program)
 
-    def server(self):
+    def worker(self):
         text = t.outcome(t.cat, self.outside(self.node.data + "/lock")).strip()
         return [pid for pid in self.pids() if str(pid) == text]
 
@@ -140,15 +140,15 @@ class Machine:
 
     def stop(self):
         """Returns whether SIGTERM has ended the daemon."""
-        self.signal(signal.SIGTERM, self.server())
+        self.signal(signal.SIGTERM, self.worker())
         return patiently(lambda: not self.pids(), 30)
 
     def was_removed(self):
-        return "this node was removed" in self.node.said(self.log_begins)
+        return "this node was removed" in self.node.log_since(self.log_begins)
 
     def check_log(self):
         """Adds to `complaints` what the daemon has said since the last call, and never should."""
-        text = self.node.said(self.log_checked)
+        text = self.node.log_since(self.log_checked)
         text = text[:text.rfind("\n") + 1]
         self.log_checked += len(text)
         self.complaints += ["%s: %s" % (self, line) for line in text.splitlines()
@@ -301,6 +301,6 @@ class Fleet:
     def stop(self):
         """Returns the machines whose daemons SIGTERM has not ended."""
         for machine in self.members:
-            machine.signal(signal.SIGTERM, machine.server())
+            machine.signal(signal.SIGTERM, machine.worker())
         patiently(lambda: not any(machine.pids() for machine in self.members), 60)
         return [machine for machine in self.members if machine.pids()]

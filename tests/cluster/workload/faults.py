@@ -84,7 +84,7 @@ class Faults(faults.Faults):
 
     def reload_all(self):
         for machine in self.fleet.machines:
-            machine.signal(signal.SIGUSR2, machine.server())
+            machine.signal(signal.SIGUSR2, machine.worker())
 
     def kill_worker_often(self):
         """If several workers die before they serve, the supervisor gives up the mount and starts anew."""
@@ -92,13 +92,13 @@ class Faults(faults.Faults):
         since, log_length = time.time(), len(machine.node.log())
         super().kill_worker_often(machine)
         patiently(lambda: machine.run(10, "cat", machine.node.path(".lockfs", "status"))[0] == 0, SETTLE_S)
-        if "the workers keep dying" in machine.node.said(log_length):
+        if "the workers keep dying" in machine.node.log_since(log_length):
             self.troubles.add("ended", machine, since)
 
     def kill_supervisor(self):
         """The supervisor has the fencer, and jobs that it has paused do not outlive it."""
         machine = self.doomed()
-        machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.server()))
+        machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.worker()))
 
     def kill_both(self):
         self.doomed().kill()
@@ -123,7 +123,7 @@ class Faults(faults.Faults):
         for machine in machines:
             machine.lose_power()
             with machine.init_lock:
-                spared = {1, machine.node.eye().pid, *(pid for at, pid, _ in self.round.bystanders if at is machine)}
+                spared = {1, machine.node.shared_agent().pid, *(pid for at, pid, _ in self.round.bystanders if at is machine)}
             for _ in range(3):  # a process may fork before its signal comes
                 machine.signal(signal.SIGKILL, set(processes(machine)) - spared)
         self.last()

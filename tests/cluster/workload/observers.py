@@ -67,7 +67,7 @@ class Observer(threading.Thread):
             self.troubles.add("ended", machine)
         if all(state(machine, pid) in "TZ" for pid in pids):
             self.troubles.add("daemon_down", machine)
-        if all(state(machine, pid) in "TZ" for pid in machine.server()):
+        if all(state(machine, pid) in "TZ" for pid in machine.worker()):
             self.troubles.add("worker_down", machine)
 
 
