@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""A 32-bit program without large-file support sees what others see, also in a cluster whose ids pass 32 bits."""
+"""Tests that a 32-bit program without large-file support can list, stat and lock files.
+
+The program is old_program.c. Its results are compared with those of the 64-bit test process, in a cluster
+whose ids have outgrown 32 bits.
+"""
 
 import fcntl
 import os
@@ -40,12 +44,12 @@ def trees(node, old):
     seen = {line.split(" ", 1)[1]: int(line.split()[0]) for line in said.splitlines() if code == 0}
     paths = [os.path.join(top, name) for top, folders, files in os.walk(node.mount) for name in folders + files]
     t.ok(seen == {path: os.lstat(path).st_ino for path in paths}, "a 64-bit program sees the same files and numbers")
-    t.same(len(set(seen.values())), len(paths), "no two files have one inode number")
+    t.same(len(set(seen.values())), len(paths), "no two files have the same inode number")
     t.same(old("empty", node.path("files", "deep", "many")), (0, "%d\n" % FILES),
            "a program that removes each entry as it reads it misses none")
     os.kill(node.worker_pid(), signal.SIGKILL)
     t.same([t.eventually(os.lstat, path).st_ino for path in paths if "many" not in path],
-           [seen.get(path) for path in paths if "many" not in path], "the numbers outlast a live restart")
+           [seen.get(path) for path in paths if "many" not in path], "the inode numbers survive a live restart")
     holder.kill()
 
 
@@ -66,7 +70,7 @@ def locks(node, old, program):
 
 
 def sendfile(node, program):
-    """Some kernels would read from their cache, and then the call is refused: see tests/cluster/splice.t."""
+    """lockfs refuses sendfile(2) on kernels that would serve it from their cache. See tests/cluster/splice.t."""
     path = node.path("files", "text")
     t.put(path, "content", t.PLAIN)
     with open(path) as source, open(t.base() + "/copy", "w") as copy:

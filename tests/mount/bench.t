@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""The benchmark runs, and refuses a data directory that is not on a real disk. Its results are not checked.
-Without FULL=1, only the benchmarks of one node and of everyday workloads run."""
+"""Runs the benchmarks briefly, and checks that they print their tables and refuse to measure a tmpfs.
+
+The figures are not checked. Without FULL=1, only bench_node and bench_workloads run.
+"""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The tab key completes lockfs and lockfsd in real shells on a terminal: bash, zsh and fish."""
+"""Tests tab completion of lockfs and lockfsd, by typing into bash, zsh and fish inside tmux."""
 
 import os
 import shutil

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-What stat(2) says about a control file agrees with what a read returns. Scripts can therefore test a
-lock with test(1), and a backup of the machine can include the mount.
+"""Tests that the size and times that stat(2) reports for a control file agree with its contents.
+
+Scripts rely on this when they examine a lock with test(1). So do rsync, tar and borg, which are run on a tree
+that contains the mount.
 """
 
 import os
@@ -20,7 +21,7 @@ def has_exact_size(path):
     return os.stat(path).st_size <= len(t.cat(path)) <= os.stat(path).st_size
 
 
-def sent(fd):
+def read_by_sendfile(fd):
     """Reads with sendfile(2), and falls back to read(2) after EINVAL, as programs do."""
     with open(t.base() + "/sent", "w+b", buffering=0) as copy:
         if t.outcome(os.sendfile, copy.fileno(), fd, 0, 4096) == "EINVAL":
@@ -40,7 +41,7 @@ def sizes(node):
     opened_empty = os.open(lock + "/holders", os.O_RDONLY)
     t.same(os.fstat(opened_empty).st_size, 0, "an empty `holders` has the size 0 while it is open")
     fd = holder.flock_file(lock + "/a", t.EXCLUSIVE)
-    t.ok(b" exclusive " in sent(opened_empty), "sendfile does not miss a holder that came after the open")
+    t.ok(b" exclusive " in read_by_sendfile(opened_empty), "sendfile does not miss a holder that came after the open")
     os.close(opened_empty)
     t.same(tests(), [True] * 4 + [False], "test(1) finds the token and the holder of a held lock")
     waiter.begin("flock_file", lock + "/b", t.EXCLUSIVE)
@@ -85,19 +86,19 @@ def times(node):
         action()
         return {name for name, *_ in all_times() - before}
 
-    t.same(changed_by(lambda: None), set(), "the times of control files are steady")
+    t.same(changed_by(lambda: None), set(), "the times of control files stay the same while nothing happens")
     t.ok(".ttl" in changed_by(lambda: t.put(lock + "/.ttl", "77")), "a new setting changes the time of its file")
     t.same(changed_by(lambda: t.Agent().acquire(lock + "/x")), {*LISTS, "last"},
            "a grant changes the times of the files that show it")
 
-    def stands_still():
+    def mtime_is_stable():
         with open(lock + "/x") as claim:
             before = os.fstat(claim.fileno()).st_mtime_ns
             time.sleep(0.01)
             t.cat(lock + "/x")  # a second reader must not disturb the first
             return os.fstat(claim.fileno()).st_mtime_ns == before
 
-    t.ok(t.comes_true(stands_still), "the mtime of a claim does not change while the file is copied")
+    t.ok(t.comes_true(mtime_is_stable), "the mtime of a claim does not change while the file is copied")
     with open(lock + "/x") as claim:
         opened = os.fstat(claim.fileno()).st_mtime_ns
         t.ok(t.comes_true(lambda: os.stat(lock + "/x").st_mtime_ns > opened),
@@ -128,7 +129,7 @@ t.AGENT_CALLS.update(hold_many=_hold_many, has_exact_size=has_exact_size, seek_e
 
 
 def long_lists(node):
-    """These lists take several steps of the daemon to measure, and to seek in."""
+    """These lists are so long that the daemon needs several steps to compute their size or to seek in them."""
     lock, holder = node.path("crowd"), t.Agent()
     os.mkdir(lock)
     t.put(lock + "/.limit", "1000")

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Tests what happens to claims and tokens when the daemon stops, crashes or is unresponsive."""
+"""Tests what happens to claims and tokens when the daemon stops, crashes or is unresponsive.
+
+The first part causes each kind of outage once. The second kills the daemon repeatedly under load, and then
+checks the grants that the clients have recorded.
+"""
 
 import os
 import random
@@ -22,7 +26,7 @@ def tokens(path):
     return [int(row.token) for row in t.rows(path + "/holders")]
 
 
-def over(node, how, name):
+def check_restart(node, how, name):
     path = make(node, name)
     a, b = t.Agent(), t.Agent()
     token = a.token_of(a.acquire(path + "/x"))
@@ -36,27 +40,27 @@ def over(node, how, name):
         agent.kill()
 
 
-def elsewhere(node):
-    """A time namespace shifts the start times in /proc, by which a claim's process is known."""
+def other_time_namespace(node):
+    """The daemon identifies a holder by its start time in /proc, and a time namespace shifts those times."""
     argv = node.argv
 
     def move():
         node.kill()
         node.argv = lambda *options: ["unshare", "--time", "--boottime", "100", *argv(*options)]
 
-    over(node, move, "kill -9, and a start in another time namespace")
+    check_restart(node, move, "kill -9, and a start in another time namespace")
     node.argv = argv
 
 
-@t.without_fencing("a fenced holder keeps its lock while the only voter stands still")
-def silence(node):
-    """The daemon stands still for longer than its lease."""
+@t.without_fencing("with fencing, a holder keeps its lock while the only voter is suspended")
+def long_pause(node):
+    """Suspends the daemon for longer than its lease."""
     path = make(node, "silent")
     a = t.Agent()
     fd = a.acquire(path + "/x")
     token = a.token_of(fd)
     node.pause()
-    time.sleep(TTL + 1)  # this is what is tested
+    time.sleep(TTL + 1)  # let the lease expire
     node.resume()
     t.fails("ESTALE", "the ioctl for the token after the daemon was stopped for longer than its TTL", a.token_of, fd)
     t.fails("ESTALE", "a read of `token` after the daemon was stopped for longer than its TTL", a.cat, path + "/token")
@@ -71,10 +75,10 @@ def silence(node):
 def outages():
     """What a stop, a crash and a long pause of the daemon do to claims (rules C2, C5)."""
     node = t.Node("--ttl", str(TTL), "--drain-timeout", "1").start()
-    over(node, node.stop, "a stop")
-    over(node, node.kill, "kill -9")
-    elsewhere(node)
-    silence(node)
+    check_restart(node, node.stop, "a stop")
+    check_restart(node, node.kill, "kill -9")
+    other_time_namespace(node)
+    long_pause(node)
 
 
 class Grant:
@@ -96,7 +100,7 @@ def read_journals(paths):
 
 
 def out_of_order(grants):
-    """Grants whose number is not above that of one answered before they were asked for."""
+    """Returns the tokens that are not larger than every token granted before they were requested."""
     wrong, latest = [], 0
     answered = sorted(grants, key=lambda grant: grant.after)
     position = 0
@@ -110,7 +114,7 @@ def out_of_order(grants):
 
 
 def overlapping(grants, kills):
-    """Pairs that were inside at once, although no daemon was killed between their grants."""
+    """Returns the pairs of tokens that were held at the same time, with no kill of the daemon between their grants."""
     wrong, open_ones = [], []
     for grant in sorted(grants, key=lambda grant: grant.after):
         open_ones = [other for other in open_ones if other.end > grant.after]
@@ -122,7 +126,10 @@ def overlapping(grants, kills):
 
 
 def crashes_under_load():
-    """kill -9 of the daemon while 16 programs work, 50 times: tokens grow, and no lock has two holders."""
+    """
+    Kills the daemon 50 times while 16 programs compete for a lock. Tokens must grow, and holders must not
+    overlap.
+    """
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
     rng = random.Random(seed)
@@ -138,7 +145,7 @@ def crashes_under_load():
             if not t.comes_true(lambda: int(t.cat(node.path("lock", "last"))) >=
                                 first + GRANTS_PER_ROUND, 30):
                 idle_rounds += 1
-            time.sleep(rng.random() * 0.1)  # not to synchronise: any moment is a good one
+            time.sleep(rng.random() * 0.1)  # kill at a random moment
             kills.append(time.monotonic_ns())
             node.kill()
             node.start()
@@ -149,7 +156,7 @@ def crashes_under_load():
             worker.terminate()
         codes = [worker.wait(60 * t.SLOW) for worker in workers]
     t.same(codes, [0] * WORKERS, "all workers exit with 0")
-    t.same(idle_rounds, 0, "%d times the daemon starts again, and locks are granted" % KILLS)
+    t.same(idle_rounds, 0, "the daemon grants locks after each of %d restarts" % KILLS)
     grants, summaries = read_journals(journals)
     t.note("%d grants, %d refusals, %d failed calls, %.1f s" % (
         len(grants), sum(one["refusals"] for one in summaries),

@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
-"""
-The daemon never blocks on a program that hangs. If the reader of its log hangs, locks are still
-granted, dropped messages are counted, and the exit waits one second for the reader. If the name
-server hangs, the exit does not wait for it.
+"""Tests that the daemon never blocks on another program that hangs.
 
-The test has a /dev of its own, with a log socket that it reads or does not read.
+If nobody reads its log, the daemon still grants locks, counts the messages that it drops, and waits only one
+second for the reader when it exits. It does not wait for a name server that hangs.
+
+The test mounts a private /dev and plays the syslog daemon on /dev/log.
 """
 
 import os
@@ -20,7 +20,7 @@ DEVICES = "null zero full random urandom fuse tty ptmx".split()
 
 
 def own_dev():
-    """Mounts of this process and its children alone: a /dev with little in it."""
+    """Mounts a minimal /dev, which only this test sees."""
     with tempfile.TemporaryDirectory() as made:
         subprocess.run(["mount", "-t", "tmpfs", "none", made], check=True)
         subprocess.run(["cp", "-a", *("/dev/" + name for name in DEVICES), made], check=True)
@@ -29,7 +29,7 @@ def own_dev():
 
 
 class Log:
-    """The reader behind /dev/log, which stands still until it is asked to read."""
+    """A fake syslog daemon on /dev/log, which reads only when the test tells it to."""
 
     def __init__(self):
         self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
@@ -53,7 +53,7 @@ class Log:
                     return
 
     def read(self):
-        """What has come since; without the filling, the priority and the time."""
+        """Returns all messages received so far, without their syslog headers and without those of fill()."""
         while True:
             try:
                 text = self.socket.recv(65536, socket.MSG_DONTWAIT).decode()
@@ -67,7 +67,7 @@ class Log:
 
 
 def in_background(node, **named):
-    """Starts it, and returns the pid of its worker."""
+    """Starts the daemon without -f, and returns the PID of its worker."""
     named = {"stderr": subprocess.DEVNULL, **named}
     subprocess.run([word for word in node.argv() if word != "-f"], check=True, timeout=60 * t.SLOW,
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, **named)
@@ -82,7 +82,7 @@ def ended(pid, timeout_s=60):
     return bool(t.select.select([pidfd], [], [], timeout_s * t.SLOW)[0])
 
 
-# Each control character is shown as four, so that few messages are much.
+# The log escapes each control character as four bytes, so a few messages with this name fill a buffer.
 LONG = "\x01" * 200
 
 
@@ -100,7 +100,7 @@ def revoke(node, count):
         if not agent.ready(20):
             break
         fd = agent.finish()
-        agent.on_loss(fd, signal.SIGUSR1)  # in place of being killed
+        agent.on_loss(fd, signal.SIGUSR1)  # get a signal instead of being killed
         agent.begin("force", node.path("long", LONG, LONG, "claim%d" % n))
         if not agent.ready(20):
             break
@@ -114,25 +114,25 @@ def revoke(node, count):
 
 def numbers(lines):
     """Returns the numbers of the claims that the lines name, and the counts of missing messages."""
-    told = [int(found[1]) for line in lines for found in [re.search(r"/claim(\d+): ", line)] if found]
+    logged = [int(found[1]) for line in lines for found in [re.search(r"/claim(\d+): ", line)] if found]
     missing = [int(found[1]) for line in lines
                for found in [re.search(r"(\d+) messages were dropped", line)] if found]
-    return told, missing
+    return logged, missing
 
 
-def syslog_stands_still():
+def syslog_blocked():
     log = Log()
     node = t.Node()
     pid = in_background(node)
-    t.ok(log.has("serves " + node.mount), "syslog says that it serves")
+    t.ok(log.has("serves " + node.mount), "syslog gets the message that the daemon is serving")
     log.fill()
     if not t.ok(revoke(node, 150), "locks are granted and revoked while nobody reads the log"):
         os.kill(pid, signal.SIGKILL)
         return
     t.ok(log.has("were dropped"), "syslog reports missing messages once it is read again")
-    told, missing = numbers(log.lines)
-    t.same(told, list(range(len(told))), "syslog has the messages before the gap, in order")
-    t.same(len(told) + sum(missing), 150, "the count of messages missing from syslog is right")
+    logged, missing = numbers(log.lines)
+    t.same(logged, list(range(len(logged))), "syslog has the messages before the gap, in order")
+    t.same(len(logged) + sum(missing), 150, "the count of messages missing from syslog is right")
     t.ok(revoke(node, 1) and log.has("claim0: "), "syslog gets new messages after the gap")
 
     log.fill()
@@ -141,8 +141,8 @@ def syslog_stands_still():
     t.ok(ended(pid), "the daemon ends although nobody reads syslog")
 
 
-def stderr_stands_still():
-    """In the foreground. A pipe is given with room for the beginning of a message only."""
+def stderr_blocked():
+    """The daemon runs in the foreground, and its stderr is a pipe that is almost full."""
     read, write = os.pipe()
     os.set_blocking(write, False)
     node = t.Node()
@@ -164,9 +164,9 @@ def stderr_stands_still():
     while b"were dropped" not in text and t.select.select([read], [], [], 20 * t.SLOW)[0]:
         text += os.read(read, 65536)
     lines = text.decode(errors="replace").splitlines()
-    told, missing = numbers(lines)
-    t.same(told, list(range(len(told))), "stderr has the messages before the gap, in order")
-    t.same(len(told) + sum(missing), 150, "the count of messages missing from stderr is right")
+    logged, missing = numbers(lines)
+    t.same(logged, list(range(len(logged))), "stderr has the messages before the gap, in order")
+    t.same(len(logged) + sum(missing), 150, "the count of messages missing from stderr is right")
     os.set_blocking(write, False)
     try:
         while True:
@@ -180,7 +180,7 @@ def stderr_stands_still():
     os.close(write)
 
 
-def start_stands_still():
+def blocked_at_start():
     """Before the daemon goes to the background, it writes to syslog and to stderr."""
     log = Log()
     log.fill()
@@ -241,7 +241,7 @@ def journal():
 
 
 def broken_assertion():
-    """A broken assertion is logged and ends the worker, even if nobody reads the log."""
+    """A failed assertion is logged and ends the worker, even if nobody reads the log."""
     log = Log()
     for reads in (True, False):
         node = t.Node()
@@ -249,17 +249,17 @@ def broken_assertion():
         if not reads:
             log.fill()
         os.kill(pid, signal.SIGPWR)
-        t.ok(ended(pid), "a broken assertion ends the worker, be its log read or not")
+        t.ok(ended(pid), "a failed assertion ends the worker, whether or not its log is read")
         if reads:
-            t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a broken assertion is logged")
+            t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a failed assertion is logged")
         t.ok(t.comes_true(lambda: node.worker_pid() != pid and node.is_up()),
-             "another worker takes over after a broken assertion")
+             "another worker takes over after a failed assertion")
         os.kill(node.worker_pid(), signal.SIGTERM)
         t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
 
-def resolver_stands_still():
-    """Another node has a name that nobody resolves."""
+def resolver_hangs():
+    """The address of a peer is a host name, and the name server never answers."""
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     address = t.own_address()
     server.bind((address, 53))
@@ -283,12 +283,12 @@ def resolver_stands_still():
 
 def test():
     own_dev()
-    syslog_stands_still()
-    stderr_stands_still()
-    start_stands_still()
+    syslog_blocked()
+    stderr_blocked()
+    blocked_at_start()
     journal()
     broken_assertion()
-    resolver_stands_still()
+    resolver_hangs()
 
 
 t.main(test)

@@ -1,12 +1,15 @@
 #!/usr/bin/python3 -B
-"""`.delay`: after a claim has ended uncleanly, its resource is not granted for a while."""
+"""Tests `.delay`, which keeps a lock from being granted for a while after a claim has ended uncleanly.
+
+Most parts cause the unclean end by killing and restarting the daemon while an agent holds the lock.
+"""
 
 import os
 import time
 
 import lockfs_test as t
 
-# Long enough to be met whatever happens, and short enough to be waited for.
+# Delays in seconds. LONG never expires during the test, and SHORT can be waited for.
 LONG, SHORT = "3600", "2"
 
 
@@ -19,7 +22,7 @@ def make(node, name, delay, limit="1"):
 
 
 def delays(path):
-    """The fields of the lines of `holders` that stand for delays."""
+    """Returns the lines of `holders` that describe delays, split into fields."""
     lines = [line.split() for line in t.cat(path + "/holders").splitlines()]
     return [line for line in lines if line[1] == "delay"]
 
@@ -100,7 +103,7 @@ def refusals(node):
     os.rmdir(other)
     for agent in (a, b, c):
         agent.kill()
-    # The delay itself stays: the node keeps it over every restart below.
+    # This delay stays in effect through all later restarts in this file.
     crash(node)
     t.same(len(delays(path)), 1, "a delay outlasts a second restart")
     t.same(len(delays(path)), 1, "a second restart does not duplicate a delay")
@@ -139,12 +142,12 @@ def granted_when_over(node):
 
 
 def counted_anew(node):
-    """A restart in the middle: the new daemon cannot know how much of it is over."""
+    """A restart during a delay starts it over, because the new daemon cannot know how much of it has passed."""
     path = make(node, "anew", SHORT)
     a, b = t.Agent(), t.Agent()
     a.acquire(path + "/x")
     crash(node)
-    time.sleep(1.2)  # more than half of it passes
+    time.sleep(1.2)  # more than half of the delay
     again = time.monotonic()
     crash(node)
     t.same(len(delays(path)), 1, "a delay outlasts a restart in its middle")
@@ -155,7 +158,7 @@ def counted_anew(node):
     a.kill()
     b.kill()
 
-    # By creating, since that does not wait: asked again and again.
+    # The same with O_EXCL, which does not block and so has to be retried.
     a, b = t.Agent(), t.Agent()
     a.acquire(path + "/x")
     down = time.monotonic()
@@ -168,7 +171,7 @@ def counted_anew(node):
 
 
 def by_name(node):
-    """Where the limit is unlimited, the name is the resource."""
+    """In an unlimited lock, each file name has its own delay."""
     path = make(node, "names", LONG, "unlimited")
     a, b = t.Agent(), t.Agent()
     a.acquire(path + "/x")
@@ -191,7 +194,7 @@ def by_name(node):
 
 
 def semaphore(node):
-    """One of three ended unclean: the whole semaphore waits."""
+    """An unclean end of one claim delays the whole semaphore."""
     path = make(node, "semaphore", SHORT, "3")
     a, b = t.Agent(), t.Agent()
     a.acquire(path + "/x")
@@ -207,7 +210,7 @@ def semaphore(node):
 
 
 def drained(node):
-    """A drain whose time is up ends what is held as unclean."""
+    """Claims that are still held when a drain times out end uncleanly."""
     path = make(node, "drained", LONG)
     a = t.Agent()
     a.acquire(path + "/x")

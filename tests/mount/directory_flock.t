@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""flock of a lock's directory, by flock(1) or through a shell's descriptor, is a claim like any other (rule A7)."""
+"""Tests that flock of a lock's directory is a claim like any other (rule A7), using flock(1) and real shells.
+
+The daemon redirects the open of the directory to a file in it. Where that is impossible, or would detach a
+mount, the attempt must fail.
+"""
 
 import os
 import shutil
@@ -11,7 +15,7 @@ USER, GROUP = 4101, 4102
 
 
 def hold(path, *options):
-    """flock(1) with a command that ends when its input does."""
+    """Starts flock(1) with a command that runs until its standard input is closed."""
     return subprocess.Popen(["flock", *options, path, "sh", "-c", "echo held; read line"],
                             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
@@ -27,7 +31,7 @@ def end(*processes):
         process.communicate()
 
 
-def tries(path, *options, prefix=()):
+def try_flock(path, *options, prefix=()):
     return t.run([*prefix, "flock", *(options or ["-n"]), path, "true"]).returncode
 
 
@@ -42,8 +46,8 @@ def claims(node):
     os.mkdir(node.path("free"))
     result = t.run(["grep", "-rlw", row.token, lock, node.path("free")])
     t.ok(result.returncode == 0 and lock + "/token" in result.stdout, "grep -r finds the token, and no error in a free lock")
-    t.same([tries(lock, *options) for options in (["-n"], ["-w", "0.05"], ["-sn"])], [1, 1, 1], "-n, -w and -s are refused")
-    t.fails("EEXIST", "O_EXCL beside it", t.acquire, lock + "/mine")
+    t.same([try_flock(lock, *options) for options in (["-n"], ["-w", "0.05"], ["-sn"])], [1, 1, 1], "-n, -w and -s are refused")
+    t.fails("EEXIST", "O_EXCL while the directory is flocked", t.acquire, lock + "/mine")
     t.fails("ENOTEMPTY", "rmdir", os.rmdir, lock)
     waiter = hold(lock)
     t.ok(t.comes_true(lambda: t.pids(lock + "/waiters") == [waiter.pid]), "a second flock waits in the queue")
@@ -53,22 +57,22 @@ def claims(node):
     end(waiter)
 
     mine = t.eventually(t.acquire, lock + "/mine")
-    t.same(tries(lock), 1, "a claim by O_EXCL keeps flock out")
+    t.same(try_flock(lock), 1, "a claim by O_EXCL keeps flock out")
     os.close(mine)
     readers = [holding(lock, "-s") for _ in range(2)]
-    t.same((len(t.rows(lock + "/holders")), tries(lock)), (2, 1), "shared holders admit each other, and nobody else")
+    t.same((len(t.rows(lock + "/holders")), try_flock(lock)), (2, 1), "shared holders admit each other, and nobody else")
     end(*readers)
 
     t.put(lock + "/.limit", "3")
     holders, mine = [holding(lock) for _ in range(2)], t.acquire(lock + "/mine")
-    t.same((tries(lock), t.outcome(t.acquire, lock + "/more")), (1, "EEXIST"), "flock and O_EXCL fill a limit together")
+    t.same((try_flock(lock), t.outcome(t.acquire, lock + "/more")), (1, "EEXIST"), "flock and O_EXCL fill a limit together")
     os.close(mine)
-    t.same(tries(lock), 0, "flock takes the place that O_EXCL has left")
+    t.same(try_flock(lock), 0, "flock gets the slot that the O_EXCL claim has freed")
     end(*holders)
 
     t.put(lock + "/.limit", "unlimited")
     holder = holding(lock)
-    t.same((tries(lock), tries(lock + "/x")), (1, 0), "without a limit, the directory is one more name that is locked by itself")
+    t.same((try_flock(lock), try_flock(lock + "/x")), (1, 0), "in an unlimited lock, the directory is locked independently of its files")
     end(holder)
 
 
@@ -84,10 +88,10 @@ def shells(node):
         t.same((result.returncode, rest), (0, [token, "1", "0", "0"]), shell[0] + ": `exec 9<LOCK; flock 9` holds it until the close")
     t.put(t.base() + "/nightly", '#!/bin/sh\n{ flock -n 9 && cat "$1/holders"; } 9<"$1"\n', t.PLAIN)
     os.chmod(t.base() + "/nightly", 0o755)
-    t.ok(" flock " in t.run([t.base() + "/nightly", lock]).stdout, "a script does so under its own name too")
+    t.ok(" flock " in t.run([t.base() + "/nightly", lock]).stdout, "a script that runs under its own name can lock the directory too")
     os.symlink(lock, t.base() + "/link")
     holder = holding(t.base() + "/link")
-    t.same(tries(lock), 1, "a symbolic link leads to the same lock")
+    t.same(try_flock(lock), 1, "a symbolic link leads to the same lock")
     end(holder)
 
 
@@ -130,10 +134,10 @@ def listed_shells():
     listed = (node.mount + "/files/sh", "/elsewhere/othersh", base + "/linked", base + "/bin/upgraded", "/usr/bin/tmux",
               "/usr/bin/screen", shutil.which("fish"))
     t.put(base + "/shells", "# unlisted\n" + "\n".join(listed) + "\n")
-    t.ok(locks("othersh"), "a shell can as soon as /etc/shells lists it, in whichever directory")
-    t.ok(locks("bsd-sh"), "a shell that is listed by a symbolic link can")
-    t.ok(locks("upgraded", 'rm "$0"; '), "a shell whose file was removed while it runs can")
-    t.same([locks(name) for name in ("tmux", "screen-4.9.0", "unlisted")], [False] * 3, "tmux, screen and others are no shells")
+    t.ok(locks("othersh"), "a shell can lock the directory once /etc/shells lists its name, under any path")
+    t.ok(locks("bsd-sh"), "a shell that is listed through a symbolic link can lock the directory")
+    t.ok(locks("upgraded", 'rm "$0"; '), "a shell whose executable was removed can lock the directory")
+    t.same([locks(name) for name in ("tmux", "screen-4.9.0", "unlisted")], [False] * 3, "tmux, screen and unlisted programs do not count as shells")
     os.environ.update(HOME=base, TMPDIR=base, XDG_RUNTIME_DIR=base)  # fish leaves files in these
     t.same(t.run(["fish", "-Nc", "flock -n 0 <$argv[1]", lock]).returncode, 0, "fish acquires the lock")
     result = t.run(["fish", "-Nc", "cd $argv[1]; and cd files", node.path()])
@@ -143,13 +147,13 @@ def listed_shells():
 
 
 def working_directory(node):
-    """The kernel must not be left with a directory that it takes for removed."""
+    """The redirect must not make the kernel treat the directory as deleted."""
     os.mkdir(node.path("here"))
     result = t.run(["flock", node.path("here"), "readlink", "/proc/self/cwd"], cwd=node.path("here"))
     t.same(result.stdout, node.path("here") + "\n", "a lock stays the working directory of its holder")
     with t.setting("fs.protected_symlinks", 1):
         os.chown(node.path("here"), USER + 1, GROUP)
-        t.same(tries(node.path("here"), prefix=["setpriv", "--reuid", str(USER + 1)]), 0, "protected_symlinks keeps no user out")
+        t.same(try_flock(node.path("here"), prefix=["setpriv", "--reuid", str(USER + 1)]), 0, "protected_symlinks keeps no user out")
 
 
 def rights(node):
@@ -161,11 +165,11 @@ def rights(node):
     for mode in ("-n", "-sn"):
         result = t.run([*user, "--clear-groups", "flock", mode, lock, "true"])
         t.ok(result.returncode != 0 and "Permission denied" in result.stderr, "flock %s needs write permission" % mode)
-    t.same(tries(lock, prefix=[*user, "--groups", str(GROUP)]), 0, "a supplementary group gives it")
+    t.same(try_flock(lock, prefix=[*user, "--groups", str(GROUP)]), 0, "write permission through a supplementary group is enough")
 
 
 def refusals(node):
-    """Where the caller cannot be given a file, nothing is granted."""
+    """If the open cannot be redirected to a file, no lock is granted."""
     for name in ("slash", "taken", "taken/flock", "files/plain"):
         os.mkdir(node.path(name))
     result = t.shell('{ command exec 9<"$L/"; } && exit 3; cd "$L"; pwd -P', L=node.path("slash"))
@@ -180,7 +184,10 @@ def refusals(node):
 
 
 def mounts(node):
-    """The kernel detaches the mounts on and below a directory whose name leads elsewhere, in all namespaces."""
+    """
+    When a directory's name resolves to another inode, the kernel detaches all mounts on and below it, in all
+    namespaces.
+    """
     for name in ("served", "served/inner", "served/other", "bound"):
         os.mkdir(node.path(name))
     inner = node.path("served", "inner")
@@ -190,9 +197,9 @@ def mounts(node):
     for path in (inner, node.path("served")):
         t.ok("busy" in t.run(["flock", "-n", path, "true"]).stderr, "flock is refused above a mount of another namespace")
     t.ok(t.comes_true(lambda: "would detach" in node.log()), "the log says why")
-    t.same(tries(node.path("served", "other")), 0, "the lock beside it is not concerned")
+    t.same(try_flock(node.path("served", "other")), 0, "a sibling lock is not affected")
     t.same(service.communicate("\n")[0], "1\n", "the mount is still there")
-    t.ok(t.comes_true(lambda: tries(inner) == 0), "flock works when the mount has gone")
+    t.ok(t.comes_true(lambda: try_flock(inner) == 0), "flock works when the mount has gone")
 
     os.mkdir(t.base() + "/elsewhere")
     result = t.run(["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; exec 9<"$0"; flock 9; cat "$1/token"; '
@@ -215,7 +222,10 @@ def mounts_in_containers(node):
 
 
 def later_mounts(node):
-    """Each step of one process follows a search that has seen its previous state."""
+    """
+    A process changes its mounts step by step. The daemon must notice each change, although it has searched
+    before.
+    """
     lock, spare = node.path("later"), t.base() + "/spare"
     os.mkdir(lock)
     os.mkdir(spare)
@@ -231,11 +241,11 @@ def later_mounts(node):
     t.ok(is_busy_after(unshare), "flock is refused after the process has taken the mount to a new namespace")
     t.ok(is_busy_after('mount -n -t tmpfs cover /; echo'), "flock is refused if the root of that namespace is covered")
     shell.communicate()
-    t.same(tries(lock), 0, "flock works as soon as that namespace has ended")
+    t.same(try_flock(lock), 0, "flock works as soon as that namespace has ended")
 
 
 def many_processes(node):
-    """The kernel lists mount namespaces only for root of the whole machine."""
+    """The fast search needs the kernel's list of mount namespaces, which only root outside a container can read."""
     if not t.has_linux(6, 12) or os.readlink("/proc/self/ns/pid") != "pid:[4026531836]" or int(node.status("Seccomp")):
         return
     os.mkdir(node.path("crowded"))
@@ -246,7 +256,7 @@ def many_processes(node):
 
     def is_cheap():
         before = reads()
-        return tries(node.path("crowded")) == 0 and reads() - before < len(crowd)
+        return try_flock(node.path("crowded")) == 0 and reads() - before < len(crowd)
     t.ok(t.comes_true(is_cheap), "the search for mounts does not read the table of each process")
     end(*crowd)
 
@@ -260,7 +270,8 @@ def unseen_mounts():
 
     def inside(script):
         return t.run(["nsenter", "--mount", "--target", str(node.process.pid), "sh", "-ec", script, lock, kept])
-    # The kernel binds only a namespace with a higher id than the present one, and each processor has its own ids.
+    # The kernel bind-mounts a namespace only if its id is higher than the caller's. Ids are allocated per
+    # CPU, so try each CPU.
     t.wait_until(lambda: any(inside('taskset -c %d unshare --mount="$1" true' % cpu).returncode == 0 for cpu in os.sched_getaffinity(0)))
     t.same(inside('flock -n "$0" true').returncode, 0, "a namespace without processes is no obstacle by itself")
     inside('nsenter --mount="$1" mount --bind "$0" "$0"')

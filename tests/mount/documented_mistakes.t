@@ -12,7 +12,7 @@ SHELLS = ("bash", "dash")
 
 
 def lock(node, name):
-    """A lock of that name; the variables by which scripts know it."""
+    """Creates a lock. Returns the variables for scripts: $D is the lock, and $F is a file in it."""
     os.mkdir(node.path(name))
     return {"F": node.path(name, "x"), "D": node.path(name)}
 
@@ -23,23 +23,23 @@ def held(names):
 
 def without_noclobber(node):
     names = lock(node, "noclobber")
-    says = 'grep -q . "$D"/holders && echo held'
+    print_if_held = 'grep -q . "$D"/holders && echo held'
     for program in SHELLS:
         def runs(script):
             result = t.shell(script, program, **names)
             return result.returncode, result.stdout.strip()
 
-        t.same(runs('exec 9>"$F"; ' + says), (1, ""), program + ": `exec 9>` alone holds nothing")
-        t.same(runs('set -C; exec 9>>"$F"; ' + says), (1, ""), program + ": `>>` never does")
+        t.same(runs('exec 9>"$F"; ' + print_if_held), (1, ""), program + ": `exec 9>` alone holds nothing")
+        t.same(runs('set -C; exec 9>>"$F"; ' + print_if_held), (1, ""), program + ": `>>` holds nothing, even with noclobber")
         t.same(runs('exec 9>"$F"; echo $$ >&9')[0] != 0, True, program + ": writing to a file that is not held fails")
-        t.same(runs('set -C; exec 9>"$F"; echo $$ >&9; ' + says), (0, "held"),
+        t.same(runs('set -C; exec 9>"$F"; echo $$ >&9; ' + print_if_held), (0, "held"),
                program + ": `set -C; exec 9>` holds the lock")
-        t.same(runs('exec 9>>"$F"; flock -n 9; ' + says), (0, "held"),
+        t.same(runs('exec 9>>"$F"; flock -n 9; ' + print_if_held), (0, "held"),
                program + ": `exec 9>>` with flock holds the lock")
 
 
 def refused(node):
-    """dash leaves a script where exec fails, and does not come to what stands behind ||."""
+    """dash exits when a redirection of exec fails, and never runs the command after ||."""
     names = lock(node, "refused")
     fd = t.acquire(names["F"])
     for program, code in (("bash", 75), ("dash", 2)):
@@ -47,9 +47,9 @@ def refused(node):
         t.same(result.returncode, code, program + ": a refused exec ends with %d" % code)
         result = t.shell('set -C; command exec 9>"$F" || exit 75', program, **names)
         t.same(result.returncode, 75, program + ": a refused `command exec` reaches its `exit 75`")
-    # It takes "held" for "this name is taken", and tries 238,328 others.
+    # mktemp interprets EEXIST as a name collision, and tries 238,328 other names.
     result = t.run(["timeout", "0.3", "mktemp", names["D"] + "/XXXXXX"])
-    t.same(result.returncode, 124, "mktemp in a held lock tries on, and can be ended")
+    t.same(result.returncode, 124, "mktemp in a held lock keeps trying, and can be terminated")
     os.close(fd)
 
 
@@ -67,7 +67,7 @@ def closed_at_once(node):
 
 
 def trap_rm(node):
-    """A script that tidies up what it never had."""
+    """A script's exit trap removes the lock file, although the script never got the lock."""
     names = lock(node, "trap")
     holder = t.Agent()
     fd = holder.acquire(names["F"])
@@ -98,7 +98,7 @@ def after_a_loss(node):
         loser.stdin.write("\n")
         loser.stdin.flush()
         t.same((loser.stdout.readline() == "0\n", os.path.exists(name)), (False, True),
-               "%s: the loser's rm is kept from the next holder's lock" % take)
+               "%s: the former holder's rm cannot remove the next holder's lock" % take)
         os.unlink(name)
         loser.communicate("\n")
         os.close(fd)
@@ -125,7 +125,7 @@ def by_ssh(node):
 
 
 def services(node):
-    """systemd's ProtectSystem=strict, and pid files that a service makes for it."""
+    """Imitates a service under systemd's ProtectSystem=strict, and one that writes its PID file into a lock."""
     names = dict(lock(node, "service"), M=node.mount)
     for what, sealed, code in (("all", "/ \"$M\"", 73), ("all but the tree", "/", 0)):
         script = 'for m in %s; do mount -o remount,bind,ro "$m" || exit 1; done' % sealed
@@ -137,7 +137,10 @@ def services(node):
 
 
 def containers(node):
-    """A mount that is bound alone is dead when lockfsd was restarted; its parent follows."""
+    """
+    A bind mount of the mount point is dead after a restart of lockfsd. A bind mount of its parent gets the
+    new mount.
+    """
     names = lock(node, "container")
     above = os.path.dirname(node.mount)
     script = 'mount --rbind "$1" "$2" && echo bound && read line && exec flock -n "$2$3" true'
@@ -158,7 +161,7 @@ def containers(node):
 
 
 def test():
-    # Where systemd runs all mounts are shared, and so those of containers follow.
+    # Make the parent a shared mount, as systemd does, so that new mounts propagate to containers.
     above = t.base() + "/srv"
     os.mkdir(above)
     for options in (["--bind", above, above], ["--make-shared", above]):

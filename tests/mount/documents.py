@@ -9,7 +9,7 @@ Block = collections.namedtuple("Block", "heading language text")
 
 
 def blocks(page):
-    """The fenced code blocks of a page such as "docs/recipes.md", each with the heading above it."""
+    """Returns the code blocks of a page such as "docs/recipes.md", each with the heading above it."""
     found, heading = [], None
     for title, indent, language, text in re.findall(r"^#+ ([^\n]*)$|^( *)```(\w*)\n(.*?)^\2```$",
                                                     t.cat(t.REPOSITORY + "/" + page), re.M | re.S):
@@ -21,16 +21,16 @@ def blocks(page):
 
 
 def only_block(page, language):
-    """The text of the one code block of this language in a page."""
+    """Returns the text of the page's only code block in this language."""
     text, = (block.text for block in blocks(page) if block.language == language)
     return text
 
 
 def examples(heading, page="docs/recipes.md"):
-    """The texts of the code blocks below this heading."""
+    """Returns the texts of the code blocks below this heading."""
     return [block.text for block in blocks(page) if block.heading == heading]
 
 
 def example(heading, page="docs/recipes.md"):
-    """The first of them."""
+    """Returns the text of the first code block below this heading."""
     return examples(heading, page)[0]

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""After SIGTERM the daemon drains: it refuses new claims, and waits for the existing ones to end."""
+"""Tests the drain: after SIGTERM, the daemon refuses new claims and waits for the existing ones to end.
+
+The test sends SIGTERM while a lock is held, and ends the drain by a release, the timeout or a second signal.
+"""
 
 import fcntl
 import os
@@ -10,7 +13,10 @@ import lockfs_test as t
 
 
 def begin(node):
-    """A holder, a waiter, and a SIGTERM that has arrived."""
+    """
+    Sets up a holder, a waiter and an idle agent, and sends SIGTERM. Returns the agents and the holder's
+    descriptor.
+    """
     os.makedirs(node.path("lock"), exist_ok=True)
     a, b, c = t.Agent(), t.Agent(), t.Agent()
     fd = a.acquire(node.path("lock", "x"))
@@ -21,7 +27,7 @@ def begin(node):
     return a, b, c, fd
 
 
-def patient(node):
+def ended_by_release(node):
     node.start().make_unlimited()
     os.makedirs(node.path("apt", "partial"))
     a, b, c, fd = begin(node)
@@ -45,7 +51,7 @@ def patient(node):
         agent.kill()
 
 
-def impatient(node):
+def ended_by_timeout(node):
     node.start("--drain-timeout", "1")
     started = time.monotonic()
     a, b, c, fd = begin(node)
@@ -75,7 +81,7 @@ def twice(node):
 
 
 def open_handles(node):
-    """Handles that hold nothing do not keep the daemon."""
+    """Open files that hold no lock do not delay the daemon's exit."""
     node.start()
     a = t.Agent()
     a.plain(node.path("lock", "x"))
@@ -86,8 +92,8 @@ def open_handles(node):
     a.kill()
 
 
-def to_the_end():
-    """Signals until the very end change nothing."""
+def repeated_signals():
+    """The daemon exits cleanly even if stop signals keep arriving until it is gone."""
     codes = []
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP) * 3:
         node = t.Node().start()
@@ -98,9 +104,9 @@ def to_the_end():
 
 
 def test():
-    to_the_end()
+    repeated_signals()
     node = t.Node()
-    for part in (patient, impatient, twice, open_handles):
+    for part in (ended_by_release, ended_by_timeout, twice, open_handles):
         t.note(part.__name__)
         part(node)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Runs the programs of examples/ on a real mount, and checks what they say about locks and fencing."""
+"""Runs the programs of examples/ on a real mount, and checks that they behave as their comments describe."""
 
 import http.server
 import json
@@ -24,7 +24,7 @@ SPAN_FIELDS = {"traceId", "spanId", "name", "kind", "startTimeUnixNano", "endTim
 
 
 def cron_once(node, methods):
-    """Two start at once; the one that runs its job goes on until the other has given up."""
+    """Starts cron-job.sh twice at once. The winner's job keeps running until the loser has exited."""
     title = "cron-job.sh, %s beside %s: " % methods
     ran, end = t.base() + "/ran", t.base() + "/end"
     script = 'echo >>"$0"; until [ -e "$1" ]; do sleep 0.05; done; exit 9'
@@ -73,7 +73,7 @@ def cron_without_daemon(node):
 
 
 def unit():
-    """systemd's own check, of a copy that names the daemon which is here."""
+    """Checks lockfsd.service. systemd-analyze verifies a copy that points to the daemon under test."""
     with open(t.REPOSITORY + "/packaging/systemd/lockfsd.service") as file:
         text = file.read()
     t.same(text.count("ExecStart=lockfsd "), 1, "lockfsd.service starts lockfsd")
@@ -92,7 +92,7 @@ def unit():
 
 
 def timer(node):
-    """The units for a daily job: systemd's own check, and the command of the service."""
+    """Verifies the units of the nightly job with systemd-analyze, and runs the service's command."""
     job = t.base() + "/nightly.sh"
     with open(job, "w") as file:
         file.write('#!/bin/sh\nexit "$STATUS"\n')
@@ -117,10 +117,10 @@ def timer(node):
                      env=dict(os.environ, STATUS=status, TZ=t.zone_at_noon())).returncode
 
     t.run([program, "lock", "--reason", "test", node.path("nightly.lock")])
-    t.same(status_of("1"), 0, "nightly.service: a job that is frozen is no failure")
+    t.same(status_of("1"), 0, "nightly.service: a job that a manual claim keeps out does not count as failed")
     t.run([program, "unlock", node.path("nightly.lock")])
     t.same([status_of(status) for status in ("75", "0", "1")], [75, 0, 0],
-           "nightly.service: a job's own 75 is a failure, and a day that is done is none")
+           "nightly.service: fails if the job itself exits with 75, but not if the job has already run today")
 
 
 def rows(db):
@@ -132,7 +132,7 @@ def rows(db):
 
 
 def fence():
-    """The resource alone."""
+    """Tests how write.py checks tokens, without taking any lock."""
     db = t.base() + "/fence.db"
 
     def write(token, text, *more):
@@ -148,9 +148,9 @@ def fence():
     t.same(write(2**63 - 1, "e").returncode, WRITTEN, "write.py accepts the largest token")
     t.same(write(8, "late").returncode, STALE, "write.py has stored the largest token")
     t.same([write(token, "x").returncode for token in (0, -1, 2**63, "", "x")], [USAGE] * 5,
-           "write.py: what is no token is refused")
+           "write.py refuses invalid tokens")
     t.same(t.run([FENCED + "write.py", "--db", t.base(), "--token", "1", "x"]).returncode, 1,
-           "write.py: 1 where the database cannot be had")
+           "write.py exits with 1 if it cannot open the database")
     t.same([text for _, text in rows(db)], ["a", "b", "c", "d", "e"],
            "write.py: the database has what was accepted, and nothing else")
 
@@ -163,7 +163,7 @@ def paused_holder(node, title, break_lock):
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                               stderr=subprocess.PIPE, env=dict(os.environ, PAUSE="1"), text=True)
     try:
-        # Reaps nothing: the end of the process stays to be waited for.
+        # WNOWAIT leaves the process for communicate() to reap.
         flags = os.WSTOPPED | os.WEXITED | os.WNOWAIT
         stopped = os.waitid(os.P_PID, holder.pid, flags)
         t.same(stopped.si_status, signal.SIGSTOP, title + "A stops before its write")
@@ -180,7 +180,7 @@ def paused_holder(node, title, break_lock):
     t.ok("token %d is stale" % first in err, title + "the refusal names A's token")
     last = int(t.cat(lock + "/last"))
     t.ok(last > first, title + "B's token is larger")
-    t.same(rows(db), [(last, "B's line")], title + "the database has B's line alone")
+    t.same(rows(db), [(last, "B's line")], title + "the database has only B's line")
     os.unlink(db)
     os.rmdir(lock)
 
@@ -198,7 +198,7 @@ def demo(node):
     t.same(os.listdir(node.mount), before, "demo.sh: no lock is left")
     t.same(os.listdir(directory), [], "demo.sh: no database is left")
     result = t.run([FENCED + "demo.sh", t.base()])
-    t.same((result.returncode, result.stdout), (1, ""), "demo.sh: 1 where no lockfs is")
+    t.same((result.returncode, result.stdout), (1, ""), "demo.sh exits with 1 outside lockfs")
 
 
 def members(mount):
@@ -222,9 +222,9 @@ def three_nodes():
     start, stop = [THREE_NODES, directory], [THREE_NODES, directory, "stop"]
     t.same([t.run([THREE_NODES]).returncode, t.run([THREE_NODES, directory, "x"]).returncode,
             t.run(stop).returncode, os.path.exists(directory)], [64, 64, 1, False],
-           "three-nodes.sh: 64 for wrong usage, 1 where nothing can be stopped")
+           "three-nodes.sh exits with 64 for wrong usage, and with 1 if there is nothing to stop")
     t.same((t.run([THREE_NODES, t.base()]).returncode, t.run([THREE_NODES, t.base(), "stop"])
-            .returncode), (1, 1), "three-nodes.sh: 1 where something else is")
+            .returncode), (1, 1), "three-nodes.sh exits with 1 for a directory that has other contents")
 
     result = t.run(start)
     t.note(result.stdout + result.stderr)
@@ -233,7 +233,7 @@ def three_nodes():
     mounts = ["%s/%d" % (directory, number) for number in (1, 2, 3)]
     t.ok(t.comes_true(lambda: all(len(members(mount)[0]) == 1 and len(members(mount)[1]) == 3
                                   for mount in mounts)), "three-nodes.sh: each node knows one leader and all members")
-    # As it says itself.
+    # Follow the steps that the script suggests.
     os.mkdir(mounts[0] + "/backup")
     t.same([os.listdir(mount) for mount in mounts[1:]], [["holders", "files", "backup"]] * 2,
            "three-nodes.sh: all nodes show one tree")
@@ -263,7 +263,7 @@ def three_nodes():
     t.same(t.run(stop).returncode, 0, "three-nodes.sh stops the nodes")
     t.same(([kind for mount in mounts for kind in t.mounts(mount)], os.path.exists(directory)),
            ([], False), "three-nodes.sh leaves no mount and no directory")
-    # Nobody may have waited for those that have ended: these have no command line.
+    # Ignore zombies, which have an empty command line.
     t.same([pid for pid in again if os.path.exists("/proc/%d" % pid)
             and t.cat("/proc/%d/cmdline" % pid)], [], "three-nodes.sh leaves no process")
 
@@ -303,7 +303,7 @@ def lifecycle():
 
 
 class Collector(http.server.BaseHTTPRequestHandler):
-    """Keeps what it is sent."""
+    """A fake OTLP collector, which records the requests that it accepts."""
     requests = []
     status = 200
     refused = 0
@@ -338,7 +338,10 @@ def spans():
 
 
 def work(node):
-    """A hold, a wait and its hold, a wait that is given up, a claim that is lost."""
+    """
+    Produces events to trace: an immediate grant, a grant after a wait, a wait that times out, and a revoked
+    claim.
+    """
     a, b = t.Agent(), t.Agent()
     fd = a.flock_file(node.path("a.lock"), t.EXCLUSIVE)
     b.begin("flock_file", node.path("a.lock"), t.EXCLUSIVE)
@@ -364,11 +367,11 @@ def check(found):
              "%r has the fields of a span" % span["name"])
     t.same(len({span["traceId"] for span in found}), 4, "a wait and its hold are one trace")
     t.same(sorted(span["status"]["message"] for span in found if "status" in span), ["cancelled", "forced"],
-           "what was given up or lost is an error")
+           "the spans of a cancelled wait and a revoked claim have an error status")
 
 
 def shown(node):
-    """The collector takes them, and shows their names."""
+    """Sends the spans to a real collector, and checks that it displays them."""
     socket = t.base() + "/tmux"
 
     def tmux(*args):
@@ -384,8 +387,8 @@ def shown(node):
 
 def tracing():
     """
-    examples/lockfs-trace: a span for each wait and each hold, in the fields that OTLP/HTTP has for JSON. With
-    OTEL_TUI=program it also sends them to that collector, which shows them.
+    Checks that examples/lockfs-trace sends a span for each wait and each hold, as OTLP/HTTP JSON. With
+    OTEL_TUI=program, the spans are also sent to that collector.
     """
     node = t.Node().start()
     work(node)

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
 """
-A program that holds an fcntl lock may call execve(2), and disturbs nobody.
+Tests that the daemon does not hang when a program that holds an fcntl lock calls execve(2).
 
 The kernel closes descriptors with O_CLOEXEC inside that call, and waits for the daemon's answer. Some kernels do not
 let anybody read the process's /proc/PID/stat meanwhile. `make check-kernel` runs this file on one of them.
@@ -23,7 +23,7 @@ os.execv("/bin/echo", ["echo", "executed"])
 
 def test():
     node = t.Node().start().make_unlimited()
-    server = node.worker_pid()
+    worker = node.worker_pid()
     bystander = subprocess.Popen(["flock", "--no-fork", node.path("other"), "sh", "-c", "echo held; exec cat"],
                                  stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     bystander.stdout.readline()
@@ -32,7 +32,7 @@ def test():
         result = t.run([sys.executable, "-c", PROGRAM, path], user=USER, group=USER, extra_groups=[], cwd="/")
         t.same((result.returncode, result.stdout, result.stderr), (0, "executed\n", ""),
                "a user's program locks %s, and executes another one" % kind)
-        t.same(t.outcome(node.worker_pid), server, "the same worker goes on")
+        t.same(t.outcome(node.worker_pid), worker, "the same worker goes on")
         t.ok("has hung" not in node.log(), "the supervisor has found no worker hung")
 
     t.same(bystander.poll(), None, "another user's holder lives")

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""After a fatal error the daemon logs the reason, and loses nothing that it has granted."""
+"""Tests that the daemon logs the reason for a fatal error, and loses nothing that it has committed.
+
+A preloaded library makes fdatasync fail, and RLIMIT_DATA makes the daemon run out of memory.
+"""
 
 import os
 import resource
@@ -7,12 +10,12 @@ import resource
 import lockfs_test as t
 
 SPARE_BYTES = 2 << 20
-# Each takes a name of 255 bytes, and more.
+# More locks than fit into SPARE_BYTES, since each has a name of 255 bytes.
 LOCKS_MAX = 50000
 
 
 def failed_sync():
-    """A failed fdatasync is final: nothing that waited for it is granted, and the daemon ends."""
+    """A failed fdatasync is fatal. The requests that waited for it fail, and the daemon exits."""
     flag = t.base() + "/flag"
     node = t.Node(environment=dict(t.preload("fail_fdatasync"), LOCKFS_TEST_FLAG=flag)).start()
     os.mkdir(node.path("lock"))
@@ -42,7 +45,7 @@ def failed_sync():
 
     os.unlink(flag)
     node.start()
-    t.ok(os.path.isdir(node.path("lock")), "after a restart what was durable is there")
+    t.ok(os.path.isdir(node.path("lock")), "a lock that was created before the failure exists after a restart")
     t.same([t.cat(node.path(lock, "holders")) for lock in ("lock", t.UNLIMITED, ".")], [""] * 3,
            "no claim is left after a failed fdatasync and a restart")
     fd = t.acquire(node.path("lock", "x"))
@@ -59,7 +62,7 @@ def failed_sync():
 
 
 def make_locks(node):
-    """How many were made before the daemon had no room for another one."""
+    """Creates locks until mkdir fails, and returns how many were created."""
     for count in range(LOCKS_MAX):
         if isinstance(t.outcome(os.mkdir, node.path("locks", "%0255d" % count)), str):
             return count
@@ -67,16 +70,16 @@ def make_locks(node):
 
 
 def out_of_memory():
-    """A daemon that gets no more memory says so and ends; what was granted is known afterwards."""
+    """A daemon that runs out of memory logs that and exits. A restart recovers all locks that it had created."""
     node = t.Node().start()
     os.mkdir(node.path("locks"))
-    # As little as if the machine had no more: what it may write is counted, used or not.
+    # Simulate a machine that is almost out of memory. RLIMIT_DATA counts writable memory, even if it is untouched.
     allowed = int(node.status("VmData").split()[0]) * 1024 + SPARE_BYTES
     resource.prlimit(node.worker_pid(), resource.RLIMIT_DATA, (allowed, allowed))
     count = make_locks(node)
-    t.ok(count, "%s locks find room in %d KiB" % (count, SPARE_BYTES >> 10))
+    t.ok(count, "%s locks fit into %d KiB" % (count, SPARE_BYTES >> 10))
     code = node.wait()
-    # A sanitizer needs memory of its own. If it is the first that gets none, it exits by itself.
+    # A sanitizer allocates memory too. If its allocation is the first to fail, it ends the process itself.
     by_sanitizer = t.SLOW > 1 and "Failed to mmap" in node.log()
     t.same(code, 1 if by_sanitizer else t.EXIT_FAILED, "a daemon without memory exits as failed")
     t.ok(by_sanitizer or "stopping: out of memory" in node.log(), "a daemon without memory logs why it stops")

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Tests POSIX and OFD fcntl locks: byte ranges, ownership, release, and their interaction with flock and O_EXCL."""
+"""Tests POSIX and OFD fcntl locks: byte ranges, ownership, release, and their interaction with flock and O_EXCL.
+
+Agents play the competing processes. rare_forms() and like_local() compare the results with those of a local
+disk.
+"""
 
 import ctypes
 import fcntl
@@ -22,7 +26,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def lock(fd, command, kind, start=0, length=0, whence=os.SEEK_SET):
-    """Calls fcntl(2) directly, since Python repeats it after a signal. Returns what F_GETLK wrote."""
+    """Calls fcntl(2) through the C library, because Python retries after EINTR. Returns (type, PID, start, length)."""
     buffer = ctypes.create_string_buffer(struct.pack("hhqqi4x", kind, whence, start, length, 0))
     if _libc.fcntl(fd, command, buffer) != 0:
         number = ctypes.get_errno()
@@ -36,7 +40,7 @@ def lock_file(path, *args):
 
 
 class Lock:
-    """A lock of its own, and a file in it."""
+    """A new lock directory, and the path of a file in it."""
 
     def __init__(self, node, name):
         self.path = node.path(name)
@@ -139,7 +143,7 @@ def places(node, name):
 
 
 def reader_tries(node):
-    """F_SETLK agrees with F_GETLK, whoever waits."""
+    """F_SETLK grants a lock that F_GETLK reports as free, even if others are waiting."""
     for where, lock_ in places(node, "tries").items():
         agents = reader, other, writer, late = [t.Agent() for _ in range(4)]
         fr, fo, fw, fl = [agent.plain(lock_.file) for agent in agents]
@@ -152,7 +156,7 @@ def reader_tries(node):
 
 
 def descendants(node):
-    """This process holds a lock, and its children pass a writer who waits for it."""
+    """This process holds a shared lock. Its children may overtake a writer that waits for it."""
     requests = {"flock": lambda fd: ("flock", fd, t.SHARED),
                 "flock with LOCK_NB": lambda fd: ("flock", fd, t.SHARED | t.NONBLOCK),
                 "F_SETLKW": lambda fd: ("lock", fd, WAIT, READ)}
@@ -182,13 +186,13 @@ def descendants(node):
                               'echo; read go; flock -s -w 10 "$0" true', lock_.file],
                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     outer.stdout.readline()
-    writer, stranger = t.Agent(), t.Agent()
+    writer, unrelated = t.Agent(), t.Agent()
     lock_.enqueue(writer, "flock", writer.plain(lock_.file), t.EXCLUSIVE)
     t.fails("EAGAIN", "a shared flock behind a waiting writer, by a process that does not descend from the reader",
-            stranger.flock, stranger.plain(lock_.file), t.SHARED | t.NONBLOCK)
+            unrelated.flock, unrelated.plain(lock_.file), t.SHARED | t.NONBLOCK)
     outer.communicate(b"\n")
     t.same(outer.returncode, 0, "`flock -s` inside `flock -s` passes the writer")
-    close_all(writer, stranger)
+    close_all(writer, unrelated)
 
 
 def second_description(node):
@@ -205,7 +209,7 @@ def second_description(node):
 
 
 def two_files(node):
-    """The resource is the lock, and its limit binds the files of one process, too."""
+    """A lock's limit applies even if one process locks all the files."""
     for limit in (1, 3):
         lock_ = Lock(node, "several-%d" % limit)
         t.put(lock_.path + "/.limit", str(limit))
@@ -236,7 +240,7 @@ def two_files(node):
 
 
 def closing(node):
-    """POSIX: the close of any descriptor of the file drops what the process has on it."""
+    """As POSIX requires, closing any descriptor of a file releases all of the process's locks on that file."""
     lock_ = Lock(node, "closing")
     a, b = t.Agent(), t.Agent()
     fb = b.plain(lock_.file)
@@ -263,7 +267,7 @@ def closing(node):
     a.kill()
     b.kill()
 
-    # Closing at once and locking again must never find one's own, or another's, old lock.
+    # A lock must be free as soon as close() returns.
     agents = [t.Agent(), t.Agent()]
     wrong = []
     for turn in range(100):
@@ -273,7 +277,7 @@ def closing(node):
         if got != (WRITE, 0, 0, 0):
             wrong.append((turn, got))
         agent.close(fd)
-    t.same(wrong, [], "100 times open, lock, close by two in turn: never refused")
+    t.same(wrong, [], "two processes take turns to open, lock and close 100 times, and are never refused")
     close_all(*agents)
 
 
@@ -297,7 +301,7 @@ def closed_while_waiting(node):
     fd = a.plain(lock_.file)
     child = a.child()
     child.begin("close_while_waiting", fd, lock_.path)
-    t.ok(child.ready(5), "a thread waits, another one closes its descriptor: the wait is over")
+    t.ok(child.ready(5), "a thread's wait ends when another thread closes its descriptor")
     b.lock(fb, TRY, FREE)
     t.same(child.finish(), "EBADF", "a wait whose descriptor is closed fails with EBADF")
     t.same(lock_.holders(), [], "a wait whose descriptor is closed holds nothing, although a parent has the file open")
@@ -396,7 +400,7 @@ def queue(node):
     a.close(fds[0])
     b.finish()
     t.same((lock_.holders(), lock_.waiters()), ([b.pid], [c.pid, d.pid, e.pid]),
-           "close grants the first")
+           "a close grants the first waiter")
     t.fails("EAGAIN", "F_SETLK beside the waiter that was granted", a.lock, a.plain(lock_.file), TRY, READ)
     b.lock(fds[1], TRY, FREE)
     c.finish()
@@ -408,7 +412,7 @@ def queue(node):
     e.finish()
     t.same(lock_.holders(), [e.pid], "kill -9 grants the last waiter, which uses an OFD lock")
     e.close(fds[4])
-    t.same(lock_.holders(), [], "no holder is left when the queue is through")
+    t.same(lock_.holders(), [], "no holder is left after the last waiter has released")
     close_all(*agents)
 
     a, b, c = agents = [t.Agent() for _ in range(3)]
@@ -431,21 +435,21 @@ def queue(node):
 
 
 def turns(node):
-    """The order of the queue refuses no free bytes, and causes no deadlock."""
+    """Waiters in the queue neither keep F_SETLK from locking free bytes nor cause a deadlock."""
     for command, name in ((TRY, "F_SETLK"), (WAIT, "F_SETLKW")):
         lock_ = Lock(node, "turns-" + name)
-        agents = p, q, r, stranger = [t.Agent() for _ in range(4)]
+        agents = p, q, r, unrelated = [t.Agent() for _ in range(4)]
         fp, fq, fr, fs = [agent.plain(lock_.file) for agent in agents]
         p.lock(fp, TRY, WRITE, 0, 1)
         lock_.enqueue(q, "lock", fq, WAIT, WRITE)
         lock_.enqueue(r, "lock", fr, WAIT, WRITE, 5, 1)
         t.same(t.outcome(p.lock, fp, command, WRITE, 5, 1), (WRITE, 0, 5, 1),
                name + " passes a waiter that waits for its own process, and the waiters behind it")
-        t.same(t.outcome(stranger.lock, fs, GET, WRITE, 7, 1), (FREE, 0, 7, 1),
+        t.same(t.outcome(unrelated.lock, fs, GET, WRITE, 7, 1), (FREE, 0, 7, 1),
                "F_GETLK reports free bytes as free, although they are waited for")
-        t.same(t.outcome(stranger.lock, fs, TRY, WRITE, 7, 1), (WRITE, 0, 7, 1),
+        t.same(t.outcome(unrelated.lock, fs, TRY, WRITE, 7, 1), (WRITE, 0, 7, 1),
                "F_SETLK gets free bytes, although they are waited for")
-        stranger.close(fs)
+        unrelated.close(fs)
         p.close(fp)
         q.finish()
         t.same((lock_.holders(), lock_.waiters()), ([q.pid], [r.pid]), "waiters that were passed keep their order")
@@ -453,7 +457,10 @@ def turns(node):
 
 
 def interrupted_often(node):
-    """A wait or an upgrade that is interrupted at the moment of its grant leaves what was held before."""
+    """
+    Races a signal against the grant. If fcntl fails with EINTR, the process must hold exactly what it held
+    before.
+    """
     lock_ = Lock(node, "often")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
@@ -465,7 +472,7 @@ def interrupted_often(node):
         a.lock(fa, WAIT, READ if upgrade else WRITE)
         lock_.enqueue(b, "lock", fb, WAIT, WRITE)
         a.begin("lock", fa, TRY, FREE)
-        time.sleep(turn % 7 * 0.0003)  # not to synchronise: every order should come
+        time.sleep(turn % 7 * 0.0003)  # vary the timing, so that either side can win the race
         b.signal(signal.SIGINT)
         a.finish()
         got = t.outcome(b.finish)
@@ -502,8 +509,8 @@ def get(node):
     a.flock(fa, t.UNLOCK)
     claim = a.acquire(lock_.path + "/y")
     t.same(b.lock(fb, GET, WRITE)[:2], (WRITE, a.pid),
-           "F_GETLK reports a claim by creating on another file of the lock")
-    t.same(a.lock(a.dup(claim), GET, WRITE)[0], FREE, "F_GETLK does not report the claim by creating of its own handle")
+           "F_GETLK reports an O_EXCL claim on another file of the lock")
+    t.same(a.lock(a.dup(claim), GET, WRITE)[0], FREE, "F_GETLK does not report the O_EXCL claim of its own handle")
     a.kill()
     b.lock(fb, OFD_TRY, READ)
     t.same(c.lock(fc, GET, WRITE)[0], READ, "F_GETLK reports an OFD lock")
@@ -563,7 +570,7 @@ def inheritance(node):
     child = a.child()
     child.begin("lock", fd, WAIT, WRITE)
     t.ok(t.comes_true(lambda: lock_.waiters() == [child.pid] or child.ready()) and
-         not child.ready(), "a child waits for its parent through what it inherited")
+         not child.ready(), "a child waits for its parent's lock through an inherited descriptor")
     a.lock(fd, TRY, FREE)
     child.finish()
     t.same(lock_.holders(), [child.pid], "a waiting child is granted after its parent's unlock")
@@ -600,7 +607,7 @@ def inheritance(node):
 
 
 def forked_before(node):
-    """Children that share one descriptor, opened before the fork, exclude each other by POSIX."""
+    """POSIX locks belong to processes, so children exclude each other even through one inherited descriptor."""
     lock_ = Lock(node, "forked")
     parent = t.Agent()
     fd = parent.plain(lock_.file)
@@ -610,7 +617,7 @@ def forked_before(node):
     for number, child in enumerate(children):
         child.begin("take_turns", fd, inside, number, 25)
     t.same([child.finish() for child in children], [1] * 4,
-           "four children, 25 times each: one at a time")
+           "four children lock 25 times each, and never hold the lock together")
     close_all(*children, parent)
 
 
@@ -690,7 +697,7 @@ def ofd(node):
 
 
 def mixed(node):
-    """The same handle does not block itself, by whatever call; other handles do."""
+    """Locks of different kinds do not conflict if they are taken through the same handle."""
     lock_ = Lock(node, "mixed")
     a, b = t.Agent(), t.Agent()
     fb = b.plain(lock_.file)
@@ -721,11 +728,11 @@ def mixed(node):
     fd = b.acquire(lock_.file)
     b.lock(fd, TRY, WRITE)
     b.close(fd)
-    t.same(lock_.holders(), [], "a claim by creating, locked as well: one close ends both")
+    t.same(lock_.holders(), [], "one close ends both an O_EXCL claim and an fcntl lock of the same handle")
     close_all(a, b)
 
 
-PENDING, RESERVED, SHARED_FIRST = 1 << 30, (1 << 30) + 1, (1 << 30) + 2  # sqlite3's
+PENDING, RESERVED, SHARED_FIRST = 1 << 30, (1 << 30) + 1, (1 << 30) + 2  # the offsets of SQLite's lock bytes
 
 
 def ranges(node):
@@ -786,7 +793,7 @@ def ranges(node):
 
 
 def databases(node):
-    """sqlite3's locks, by sqlite3's order of bytes, with two readers and a writer."""
+    """Follows SQLite's locking protocol with two readers, one of which becomes a writer."""
     lock_ = Lock(node, "databases")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
@@ -816,10 +823,10 @@ def databases(node):
 
 
 def like_local(node):
-    """The answers of the local filesystem, for the same random requests of the same processes."""
+    """Makes the same random requests on lockfs and on a local filesystem, and compares the results."""
     seed = int(os.environ.get("SEED") or random.randrange(1 << 30))
     t.note("SEED=%d" % seed)
-    at_once = 4  # they share what it takes to write the log
+    at_once = 4  # parallel runs share the cost of syncing the log
     steps = "25000" if t.FULL else "5000"
     running = [subprocess.Popen([t.helper("like_local"), str(seed + i), steps, t.base(),
                                  (node.path, node.unlimited)[i % 2]("like_local-%d" % i)],
@@ -831,7 +838,7 @@ def like_local(node):
 
 
 def as_programs_do(node):
-    """dpkg: O_RDWR|O_CREAT|O_TRUNC and F_SETLK. daemon: O_EXCL, F_SETLK, pid, unlink."""
+    """Imitates dpkg (O_TRUNC, then F_SETLK) and a daemon with a PID file (O_EXCL, F_SETLK, write, unlink)."""
     lock_ = Lock(node, "programs")
     a, b = t.Agent(), t.Agent()
     flags = os.O_RDWR | os.O_CREAT | os.O_TRUNC
@@ -860,7 +867,7 @@ def as_programs_do(node):
     t.fails("EAGAIN", "as a daemon: F_SETLK of a held pid file", b.lock, fb, TRY, WRITE)
     child = a.child()
     a.kill()
-    t.same(t.cat(pidfile), "%d\n" % a.pid, "as a daemon: the child has inherited the claim by creating")
+    t.same(t.cat(pidfile), "%d\n" % a.pid, "as a daemon: the child has inherited the O_EXCL claim")
     child.unlink(pidfile)
     t.same(lock_.holders(), [], "as a daemon: unlink of the pid file releases the lock")
     t.same(t.outcome(b.close, b.acquire(pidfile)), None, "as a daemon: the next process can make the pid file")
@@ -872,7 +879,7 @@ GROUP = 1234
 
 
 def permissions(node):
-    """Write permission on a lock is the right to claim, for flock and fcntl, too."""
+    """flock and fcntl need write permission on the lock's directory, as O_EXCL does."""
     path = node.path("permissions")
     os.mkdir(path)
     os.chmod(path, 0o755)
@@ -893,7 +900,7 @@ def permissions(node):
         agent.close(fd)
         return t.same(got, ["EACCES"] * len(tries), name + ": each call that locks fails with EACCES")
 
-    for kind, begin in (("a claim by creating", lambda: root.acquire(path + "/x")),
+    for kind, begin in (("an O_EXCL claim", lambda: root.acquire(path + "/x")),
                         ("a flock", lambda: root.flock_file(path + "/x", t.SHARED)),
                         ("an fcntl lock", lambda: _fcntl_file(root, path + "/x"))):
         fd = begin()
@@ -903,7 +910,7 @@ def permissions(node):
     t.fails("EACCES", "flock of a free file without write permission on the lock",
             nobody.flock_file, path + "/x", t.SHARED)
 
-    # By the group, supplementary ones included, and by the last three bits.
+    # Test the permission bits for the group, including supplementary groups, and for others.
     os.chown(path, 0, GROUP)
     members = [t.Agent(), t.Agent()]
     for agent, groups, group in zip(members, ([GROUP], [7, 8]), (NOBODY, GROUP)):
@@ -938,7 +945,7 @@ def permissions(node):
             refused(nobody, "%o: somebody else" % mode)
         root.close(fd)
 
-    # The right goes with the descriptor, as on every filesystem.
+    # Permission is checked when the file is opened, as on any filesystem.
     os.chmod(path, 0o777)
     fd = nobody.plain(path + "/x")
     nobody.flock(fd, t.SHARED)
@@ -981,7 +988,7 @@ def limits(node):
     t.same(lock_.holders(), [], "no holder is left after 20 readers are killed")
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items(), 10),
-         "nothing is left of the whole test")
+         "no claim or waiter is left at the end of the test")
 
 
 def test():

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests that a daemon which is short of descriptors grants no lock whose holder it could not fence."""
+"""Tests that a daemon which is short of descriptors grants no lock whose holder it could not fence.
+
+The test lowers RLIMIT_NOFILE of the running worker.
+"""
 
 import fcntl
 import os
@@ -26,7 +29,7 @@ def low_limit():
     for i in range(HOLDERS):
         t.force(node.unlimited(str(i)))
     t.comes_true(lambda: all(holder.poll() for holder in holders), 10)
-    t.same(sum(holder.poll() == -9 for holder in holders), HOLDERS, "each of them is killed when its lock is broken")
+    t.same(sum(holder.poll() == -9 for holder in holders), HOLDERS, "each holder is killed when its lock is broken")
     for holder in holders:
         holder.communicate()
 
@@ -59,7 +62,7 @@ def no_descriptors():
     t.same(t.run([t.BUILD + "/lockfs", "run", "-n", node.unlimited("run"), "true"]).returncode, 69,
            "`lockfs run` is refused")
     t.ok(node.wait_for_log("cannot identify its callers", 5), "the log says why locks are refused")
-    t.same(t.outcome(t.Agent().unlink, node.unlimited("claimed")), "EBUSY", "a stranger still cannot remove a claim")
+    t.same(t.outcome(t.Agent().unlink, node.unlimited("claimed")), "EBUSY", "an unrelated process still cannot remove a claim")
     agent.flock(held, fcntl.LOCK_UN)
     agent.unlink(node.unlimited("claimed"))
     t.ok("claims 0\n" in agent.cat(node.path(".lockfs", "status")), "the holder can release, and read the status")

@@ -1,6 +1,10 @@
 #!/usr/bin/python3 -B
-"""README's `make demo` and `make check` find out whether they can mount, before they install or build anything.
-They run in a copy of the tree in which installing, building and testing only report that they were called."""
+"""Tests that `make demo` and `make check` find out whether they can mount, before they install or build
+anything.
+
+They run with reduced privileges in a copy of the tree, in which stubs replace installing, building and
+testing.
+"""
 
 import os
 import re
@@ -13,7 +17,7 @@ DEMO, CHECK = (block.text for block in documents.blocks("README.md") if re.fullm
 DEMO_OPTIONS, CHECK_OPTIONS = re.findall(r"`(docker run .*?)`", t.cat(t.REPOSITORY + "/README.md"))
 
 STUB = '#!/bin/sh\necho "called: ${0##*/} $*"\n'
-# The make that make calls. It passes on only the two targets that choose packages and tests.
+# A stub for $(MAKE). It runs the real make only for the two targets that choose packages and tests.
 INNER_MAKE = """#!/bin/sh
 case $* in
 check-with*) exec make "$@" ;;
@@ -108,7 +112,7 @@ def verdicts():
     status, said = run(CHECK, NO_FUSE, "", "CI=true")
     t.ok(status != 0 and "CI=true" in said, "make check fails instead of skipping where CI=true")
     status, said = run(CHECK, NO_FUSE, "", "FAILS=check-unit")
-    t.ok(status != 0 and "FAILED" in said and "quick-sim" in said, "a skip hides no failure, which stops no other part")
+    t.ok(status != 0 and "FAILED" in said and "quick-sim" in said, "make check reports a failure despite skipped tests, and still runs the other parts")
 
 
 def unloaded_module():

@@ -1,7 +1,9 @@
 #!/usr/bin/python3 -B
-"""
-examples/fixed-paths/lockfs-bind: a program whose lock path is fixed locks in lockfs, or not at all.
-tests/system/fixed_paths.t has the units.
+"""Tests examples/fixed-paths/lockfs-bind, which bind-mounts parts of lockfs over the lock paths that programs
+hard-code.
+
+Such a program must either lock in lockfs or fail, whether or not the daemon is running.
+tests/system/fixed_paths.t tests the systemd units.
 """
 
 import os
@@ -10,7 +12,7 @@ import lockfs_test as t
 
 BIND = t.REPOSITORY + "/examples/fixed-paths/lockfs-bind"
 DIRECTORY, FILE = "/var/lock/app", "/var/lock/tool.lock"
-# Ways in which a program may come to think that it has a lock.
+# Scripts that each try to take a lock in a different way.
 TRIES = ("flock -n $D/x true", "flock -n $F true", "set -C; echo $$ >$D/x.lock && rm $D/x.lock",
          "mkdir -p $D && mkdir $D/y.lock && rmdir $D/y.lock", "rm -f $F; flock -n $F true")
 
@@ -40,7 +42,7 @@ def by_bind_mounts(node):
     os.mkdir(node.path("files/app"))
     t.put(node.path("tool.lock"), "\n", t.PLAIN)
     t.same((bind("bind", lines), successes()), (0, list(TRIES)), "programs lock on the bound paths")
-    t.ok(is_shared(node), "a lock in lockfs keeps them out, also after one has tried to remove its file")
+    t.ok(is_shared(node), "a lock in lockfs excludes users of the bound paths, even after an attempt to remove the file")
     before = t.run(["findmnt", "-lo", "ID"]).stdout
     t.same((bind("bind", lines), t.run(["findmnt", "-lo", "ID"]).stdout), (0, before), "a second run changes no mount")
     os.unlink(node.path("tool.lock"))

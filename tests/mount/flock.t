@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests flock(2): queues, shared locks, conversion, inheritance, and its interaction with O_EXCL."""
+"""Tests flock(2): queues, shared locks, conversion, inheritance, and its interaction with O_EXCL.
+
+Agents play the competing processes, and the test follows them in the files `holders` and `waiters`.
+"""
 
 import json
 import os
@@ -14,7 +17,7 @@ ROUNDS = 100
 
 
 class Lock:
-    """A lock of its own, and its files."""
+    """A new lock directory, and the path of a file in it."""
 
     def __init__(self, node, name):
         self.path = node.path(name)
@@ -28,7 +31,7 @@ class Lock:
         return t.pids(self.path + "/waiters")
 
     def enqueue(self, agent, fd, operation):
-        """The agent begins to wait, and is in the queue when this returns."""
+        """Starts a blocking flock in the agent, and waits until it is in the queue."""
         agent.begin("flock", fd, operation)
         if not t.comes_true(lambda: agent.pid in self.waiters()):
             t.ok(False, "an agent gets into the queue")
@@ -156,7 +159,7 @@ def ends(node):
 
 
 def interrupted_often(node):
-    """A wait that is given up while it is granted never leaves a lock behind."""
+    """Races a signal against the grant. If flock fails with EINTR, the process must not hold the lock."""
     lock = Lock(node, "often")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock.file), b.plain(lock.file)
@@ -166,7 +169,7 @@ def interrupted_often(node):
         a.flock(fa, t.EXCLUSIVE)
         lock.enqueue(b, fb, t.EXCLUSIVE)
         a.begin("flock", fa, t.UNLOCK)
-        time.sleep(rng.random() * 0.002)  # not to synchronise: every order should come
+        time.sleep(rng.random() * 0.002)  # vary the timing, so that either side can win the race
         b.signal(signal.SIGINT)
         a.finish()
         got = t.outcome(b.finish)
@@ -185,20 +188,20 @@ def interrupted_often(node):
 
 
 def locks_again(fd):
-    """Asks again and again for the lock that it has, until it is killed."""
+    """Repeats flock on a lock that is already held, until the process is killed."""
     while True:
         t.flock(fd, t.EXCLUSIVE)
 
 
 def killed_often(node):
-    """kill -9 in the middle of a call leaves nothing behind, in the count of claims neither."""
+    """Killing a process in the middle of a call leaves no claim behind, and the counters return to zero."""
     lock = Lock(node, "killed")
     rng = random.Random(2)
     for _ in range(40):
         a = t.Agent()
         fd = a.flock_file(lock.file, t.EXCLUSIVE)
         a.begin("locks_again", fd)
-        time.sleep(rng.random() * 0.01)  # not to synchronise: any moment will do
+        time.sleep(rng.random() * 0.01)  # kill at a random moment
         a.kill()
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     if not t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items(), 10),
@@ -210,7 +213,7 @@ def killed_often(node):
     a.close(fd)
     fd = a.acquire(lock.file)
     t.same((os.path.exists(lock.file), lock.holders()), (True, [a.pid]),
-           "a claim by creating after the kills is listed")
+           "an O_EXCL claim after the kills is listed")
     a.kill()
 
 
@@ -223,11 +226,11 @@ def crosswise(node):
     fa, fb = a.plain(second.file), b.plain(first.file)
     second.enqueue(a, fa, t.EXCLUSIVE)
 
-    def told():
+    def deadlock_events():
         return [event for event in map(json.loads, t.cat(node.path(".lockfs/events")).splitlines())
                 if event["event"] == "deadlock"]
 
-    t.same((marks(second.path), told(), "deadlock" in node.log()), ([(a.pid, [])], [], False),
+    t.same((marks(second.path), deadlock_events(), "deadlock" in node.log()), ([(a.pid, [])], [], False),
            "a wait for a holder that does not wait is no deadlock")
     first.enqueue(b, fb, t.EXCLUSIVE)
     t.same(marks(first.path) + marks(second.path), [(b.pid, ["deadlock"]), (a.pid, ["deadlock"])],
@@ -237,7 +240,7 @@ def crosswise(node):
     lines = [line for line in t.cat(node.path(".lockfs/locks")).splitlines()
              if line.startswith("waiter /cross\\040a ")]
     t.same([line.split()[-1] for line in lines], ["deadlock"], ".lockfs/locks marks the deadlock")
-    t.same([(event["lock"], event["file"], event["kind"], event["pid"]) for event in told()],
+    t.same([(event["lock"], event["file"], event["kind"], event["pid"]) for event in deadlock_events()],
            [("/cross\\040a", "x", "flock", b.pid)], "`events` has the deadlock")
     t.ok(t.comes_true(lambda: "cross a/x: process %d (" % b.pid in node.log()) and
          node.log().count("a deadlock") == 1, "the log reports the deadlock once")
@@ -252,7 +255,7 @@ def crosswise(node):
     b.finish()
     t.same((first.holders(), second.holders(), first.waiters(), second.waiters()),
            ([b.pid], [b.pid], [], []), "the survivor of a deadlock gets both locks")
-    t.same((len(told()), node.log().count("a deadlock")), (1, 1), "the deadlock was reported only once")
+    t.same((len(deadlock_events()), node.log().count("a deadlock")), (1, 1), "the deadlock was reported only once")
     close_all(*agents)
 
 
@@ -302,7 +305,7 @@ def conversion(node):
     lock.enqueue(a, fa, t.SHARED)
     b.begin("flock", fb, t.EXCLUSIVE)
     c.finish()
-    t.same(lock.holders(), [c.pid], "a conversion that waits lets go, and the queue moves on")
+    t.same(lock.holders(), [c.pid], "a conversion that must wait releases the old lock, and the next waiter is granted")
     t.ok(t.comes_true(lambda: lock.waiters() == [a.pid, b.pid]), "a waiting conversion is at the tail of the queue")
     c.flock(fc, t.UNLOCK)
     a.finish()
@@ -327,7 +330,7 @@ def inheritance(node):
     other.flock(fo, t.UNLOCK)
     child.flock(fd, t.EXCLUSIVE)
     a.kill()
-    t.same(len(lock.holders()), 1, "the death of the parent does not release a child's")
+    t.same(len(lock.holders()), 1, "the death of the parent does not release its child's flock")
     child.kill()
     t.ok(t.comes_true(lambda: lock.holders() == []), "a flock ends with the last process that has its file open")
 
@@ -335,9 +338,9 @@ def inheritance(node):
     fd = a.acquire(lock.file)
     duplicate = a.dup(fd)
     a.close(fd)
-    t.same(lock.holders(), [a.pid], "a duplicate keeps a claim by creating")
+    t.same(lock.holders(), [a.pid], "a duplicate keeps an O_EXCL claim")
     a.close(duplicate)
-    t.same(lock.holders(), [], "a claim by creating ends with its last duplicate")
+    t.same(lock.holders(), [], "an O_EXCL claim ends with its last duplicate")
     close_all(a, other)
 
 
@@ -348,18 +351,18 @@ def with_create(node):
     fd = a.acquire(lock.file)
     first = a.token_of(fd)
     t.same(t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK), None,
-           "flock succeeds on the handle that claims by creating")
+           "flock succeeds on the handle that has an O_EXCL claim")
     second = a.token_of(fd)
-    t.ok(second > first, "flock on a handle that claims by creating gets a new token")
+    t.ok(second > first, "flock on a handle that has an O_EXCL claim gets a new token")
     a.flock(fd, t.UNLOCK)
-    t.same(lock.holders(), [a.pid], "`flock -u` leaves the claim by creating")
+    t.same(lock.holders(), [a.pid], "`flock -u` leaves the O_EXCL claim")
     t.same(a.token_of(fd), second, "the handle keeps the largest token that it has had")
     t.same(os.path.exists(lock.file), True, "a created file stays after `flock -u`")
     for name in ("x", "y"):
         fb = b.plain(lock.path + "/" + name)
-        t.fails("EAGAIN", "flock beside a claim by creating (x, %s)" % name, b.flock, fb,
+        t.fails("EAGAIN", "flock beside an O_EXCL claim (x, %s)" % name, b.flock, fb,
                 t.EXCLUSIVE | t.NONBLOCK)
-        t.fails("EAGAIN", "a shared flock beside a claim by creating (x, %s)" % name,
+        t.fails("EAGAIN", "a shared flock beside an O_EXCL claim (x, %s)" % name,
                 b.flock, fb, t.SHARED | t.NONBLOCK)
         b.close(fb)
     fa = a.plain(lock.file)

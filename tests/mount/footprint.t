@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""The daemon uses little memory, sleeps while it is idle, and does not grow under load."""
+"""Tests that the daemon uses little memory, sleeps while idle, and does not grow under load. The figures come
+from /proc.
+"""
 
 import os
 import time
@@ -7,9 +9,9 @@ import time
 import lockfs_test as t
 
 RESIDENT_KIB = 10 << 10
-# ASan's shadow and its own bookkeeping.
+# ASan needs shadow memory and bookkeeping.
 RESIDENT_SANITIZED_KIB = 200 << 10
-# What the kernel must be able to provide where it promises no more than it has.
+# The limit on committed memory, which the kernel must reserve under strict overcommit.
 CHARGED_KIB = 35 << 10
 CHARGED_SANITIZED_KIB = 400 << 10
 # From version 1.45 on, libuv gives the four threads of its pool stacks of 8 MiB, where the daemon asks for 1.
@@ -20,7 +22,7 @@ SECONDS = 3
 WAKEUPS = 5
 
 CYCLES, PROCESSES = 20000, 8
-# Tables that are large and thinly used get their pages one by one, by chance.
+# Large, sparse tables become resident page by page, so the first rounds are not measured.
 WARM_UP, MEASURED = 3, 5 if t.FULL else 2
 GROWTH_KIB = 4096
 PROCESSES_KNOWN = 128  # fs/base/limits.h
@@ -33,8 +35,10 @@ def wakeups(node):
 
 
 def charged_kib(pid):
-    """All private memory that it may write: what strict overcommit counts (proc(5)).
-    A sanitizer reserves more than any machine has, without a charge ("nr")."""
+    """
+    Returns the size of the process's private writable mappings, which strict overcommit counts (see proc(5)).
+    A sanitizer's huge MAP_NORESERVE mappings ("nr") are left out.
+    """
     total = size = 0
     with open("/proc/%d/smaps" % pid) as file:
         for line in file:
@@ -49,9 +53,9 @@ def charged_kib(pid):
 
 def measure(node, name):
     t.wait_until(lambda: _settled(node), 30)
-    for _ in range(3):  # what a start has left to do is done once
+    for _ in range(3):  # retry, in case work from the start-up was still pending
         before = wakeups(node)
-        time.sleep(SECONDS)  # this is what is measured
+        time.sleep(SECONDS)  # the measuring interval
         count = wakeups(node) - before
         if count <= WAKEUPS:
             break
@@ -86,7 +90,7 @@ def idle():
 
 
 def charge():
-    """Supervisor and worker together are charged with little memory, in each role and after a reload."""
+    """The supervisor and the worker together commit little memory, in each role and after a reload."""
     limit = CHARGED_SANITIZED_KIB if t.SLOW > 1 else CHARGED_KIB
     for library, more in ("libuv >= 1.45", CHARGED_NEW_POOL_KIB), ("fuse3 >= 3.17", CHARGED_NEW_FUSE_KIB):
         if t.run(["pkg-config", "--exists", library]).returncode == 0:
@@ -119,7 +123,7 @@ def churn(node):
 
 def no_growth():
     """Memory stays the same over 40,000 operations, and with FULL=1 over 100,000."""
-    # What ASan keeps back after free() would look like a leak.
+    # ASan's quarantine of freed memory would look like a leak.
     options = os.environ.get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
     node = t.Node(environment={"ASAN_OPTIONS": options}).start()
     os.mkdir(node.path("all"))

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""LOCKFS_IOC_FORCE: who may revoke a claim, what its holder sees, and who is next."""
+"""Tests LOCKFS_IOC_FORCE, the ioctl that revokes a claim.
+
+Agents of several users hold and revoke claims. The test checks who may revoke, which errors the former holder
+gets, and who is granted the lock next.
+"""
 
 import fcntl
 import os
@@ -32,7 +36,7 @@ class Lock:
             t.ok(False, "an agent gets into the queue")
 
 
-def lost(agent, fd, name):
+def check_lost(agent, fd, name):
     t.same([t.outcome(agent.token_of, fd), t.outcome(agent.lease_of, fd),
             t.outcome(agent.read, fd, 1), t.outcome(agent.flock, fd, t.EXCLUSIVE | t.NONBLOCK),
             t.outcome(agent.lock_range, fd, fcntl.F_SETLK, fcntl.F_RDLCK)], ["ESTALE"] * 5,
@@ -58,7 +62,7 @@ def of_all_kinds(node):
         b.finish()
         t.same(lock.holders(), [b.pid], name + ": the waiter is granted after a force")
         t.ok(b.token_of(fb) > token, name + ": the holder after a force gets a larger token")
-        lost(a, fd, name)
+        check_lost(a, fd, name)
         t.ok(t.comes_true(lambda: signal.SIGUSR1 in a.signals_seen()), name + ": the revoked holder gets its signal")
         t.fails("ESTALE", name + ": the revoked holder's read of `token`", a.cat, lock.path + "/token")
         t.same(int(b.cat(lock.path + "/token")), b.token_of(fb),
@@ -152,7 +156,7 @@ def who(node):
 
 @t.without_fencing("the holder of a revoked claim makes further calls")
 def own_file(node):
-    """The directory of these files belongs to root."""
+    """Tests which claims a user may break in a directory that belongs to root."""
     user, other = t.Agent(uid=NOBODY), t.Agent(uid=DAEMON)
 
     def breaks(path):
@@ -181,7 +185,10 @@ def own_file(node):
 
 @t.without_fencing("the holder of a revoked claim makes further calls")
 def several(node):
-    """Force revokes one token of several, or all claims of a file. Other files of a semaphore stay."""
+    """
+    The ioctl revokes the claim with a given token, or all claims on a file. Other files of a semaphore are
+    not affected.
+    """
     lock = Lock(node, "several")
     agents = [t.Agent() for _ in range(3)]
     fds = [agent.flock_file(lock.file, t.SHARED) for agent in agents]
@@ -213,13 +220,13 @@ def several(node):
     for agent in agents:
         agent.kill()
 
-    # Both claims of one handle, and the POSIX locks of two processes.
+    # Revoke both claims of one handle, and then one of two processes' POSIX locks.
     a, b = t.Agent(), t.Agent()
     fd = a.acquire_rw(lock.file)
     a.lock_range(fd, fcntl.F_SETLK, fcntl.F_WRLCK)
     t.force(lock.file)
     t.same(lock.holders(), [], "created and locked: one force ends both")
-    lost(a, fd, "created and locked")
+    check_lost(a, fd, "created and locked")
     a.close(fd)
     fa, fb = (agent.fcntl_file(lock.file, fcntl.F_RDLCK) for agent in (a, b))
     t.force(lock.file, a.token_of(fa))
@@ -230,7 +237,7 @@ def several(node):
 
 
 @t.without_fencing("the holder of a revoked claim makes further calls")
-def waits_of_the_lost(node):
+def revoked_while_waiting(node):
     """A process that waits through a handle which loses its claim gets ESTALE."""
     lock = Lock(node, "lostwait")
     a, b = t.Agent(), t.Agent()
@@ -298,7 +305,7 @@ def ioctl_force(fd):
 def test():
     t.AGENT_CALLS.update(acquire_rw=acquire_rw, fcntl_file=fcntl_file, ioctl_force=ioctl_force)
     node = t.Node("--drain-timeout", "5").start()
-    for part in (of_all_kinds, of_token, who, own_file, nothing_there, several, waits_of_the_lost):
+    for part in (of_all_kinds, of_token, who, own_file, nothing_there, several, revoked_while_waiting):
         t.note(part.__name__)
         part(node)
 

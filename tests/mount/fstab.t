@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""mount(8) starts lockfsd, by `-t fuse.lockfs` and by a line of fstab, and umount(8) stops it."""
+"""Tests that mount(8) starts lockfsd, both with `-t fuse.lockfs` and from fstab, and that umount(8) stops it."""
 
 import os
 import select
@@ -9,7 +9,7 @@ import lockfs_test as t
 
 
 def install_helper():
-    """Only this test sees it, in a mount namespace of its own."""
+    """Installs mount.fuse.lockfs in a private /sbin, which only this test sees."""
     sbin = t.base() + "/sbin"
     os.mkdir(sbin)
     script = t.cat(t.REPOSITORY + "/client-tools/mount.fuse.lockfs")
@@ -27,9 +27,9 @@ def mount(*arguments):
 def use_and_unmount(node):
     pid = int(t.cat(node.data + "/lock"))
     daemon = os.pidfd_open(pid)
-    # A worker that is killed would be replaced.
+    # Use SIGTERM, because the supervisor would replace a killed worker.
     t.at_end(lambda: t.outcome(signal.pidfd_send_signal, daemon, signal.SIGTERM))
-    t.same(t.mounts(node.mount), [t.GUARD, "fuse.lockfs"], "one lockfs lies on the guard")
+    t.same(t.mounts(node.mount), [t.GUARD, "fuse.lockfs"], "lockfs is mounted once, on top of the guard")
     t.ok("ttl 20" in t.cat(node.path(".lockfs", "settings")), "the daemon has got the options")
     held = t.acquire(node.make_unlimited().unlimited("a"))
     t.same(t.run(["umount", node.mount]).returncode, 32, "umount fails while a lock is held")
@@ -49,7 +49,7 @@ def test():
            "mount exits with 32 if the daemon cannot start")
     t.same((mount("--fake", *by_hand), t.mounts(node.mount)), (0, []), "--fake mounts nothing")
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs succeeds")
-    t.fails("ENONET", "O_EXCL on a new mount, which begins no cluster", t.acquire, node.path("a"))
+    t.fails("ENONET", "O_EXCL on a new mount that has no cluster yet", t.acquire, node.path("a"))
     waiting = os.pidfd_open(int(t.status(node)["pid"]))
     t.ok(t.comes_true(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds without a cluster")
     t.ok(select.select([waiting], [], [], 60)[0], "umount ends a daemon that waits for a cluster")

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-On a full disk, work that fits the reserved room goes on, other work gets a clear error, releases
-succeed, and nothing is damaged.
+"""Tests a daemon whose data directory is on a small ext4 filesystem that the test fills up.
+
+Work that fits into the reserved space must continue, and other work must fail with ENOSPC. Releases must
+always succeed, and no data may be damaged.
 """
 
 import os
@@ -12,12 +13,12 @@ import time
 import lockfs_test as t
 
 CONTENT = b"c" * 4096
-CLAIMS_EACH = 400  # open files of one process
+CLAIMS_EACH = 400  # per agent, to stay below its limit of open files
 SAYS_FULL = re.compile("space|full|room", re.IGNORECASE)
 
 
 class Disk:
-    """A small ext4 of its own."""
+    """A small ext4 filesystem on a loop device."""
 
     def __init__(self, size_mib):
         self.device = t.loop_device(t.base() + "/disk.image", size_mib)
@@ -66,7 +67,7 @@ def churn(node, cycles=3000):
 
 
 def delay_snapshot(node, flag):
-    """A snapshot uses up the reserve, which is made again afterwards. The log must not take that room in between."""
+    """Stalls a snapshot after it has released the reserved space. The log must not take that space in the meantime."""
     while status_number(node, "log_room_bytes") > 4 << 20 and churn(node, 100):
         pass  # from now on the log asks for another file, once a second
     with open(flag, "w"):
@@ -80,13 +81,13 @@ def delay_snapshot(node, flag):
 
 
 def cycles(disk):
-    """The log is cut off on a full disk, by snapshots that have their room, as often as need be."""
+    """On a full disk, snapshots use the reserved space, so that the log can be truncated again and again."""
     flag = t.base() + "/fsync-hangs"
     node = t.Node(data=disk.path + "/data", environment=dict(t.preload("block_fsync"), LOCKFS_TEST_FLAG=flag))
     node.start().make_unlimited()
     os.mkdir(node.path("busy"))
     kept = t.Agent()
-    number = kept.token_of(kept.acquire(node.unlimited("kept")))
+    token = kept.token_of(kept.acquire(node.unlimited("kept")))
     t.wait_until(lambda: len(files(node, r"log-\d+")) == 2)
     disk.fill()
     firsts, rounds = {files(node, r"log-\d+")[0]}, 0
@@ -95,14 +96,14 @@ def cycles(disk):
         firsts.add(files(node, r"log-\d+")[0])
         rounds += 1
     t.note("%d rounds; log files %s" % (rounds, files(node, r"log-\d+")))
-    t.same(len(firsts), 3, "on a full disk, the work goes on, and the log is cut off")
+    t.same(len(firsts), 3, "on a full disk, work continues and the log is truncated")
     t.same(len(files(node, r"snapshot-\d+")), 1, "one snapshot is kept on the full disk")
     t.ok(os.stat(node.data + "/reserve").st_blocks * 512 >= 1 << 20, "the reserve has room for another snapshot")
-    last = number_of_last(node)
+    last = last_token(node)
     kept.kill()
     node.kill()
     node.start()
-    t.ok(number_of_last(node) >= last > number, "the next daemon knows the tokens that were granted on the full disk")
+    t.ok(last_token(node) >= last > token, "the next daemon knows the tokens that were granted on the full disk")
     t.same(t.cat(node.unlimited("holders")), "", "no claim is left after a restart on the full disk")
     t.ok(churn(node), "a restarted daemon works on the full disk")
     t.same([line for line in node.log().splitlines() if "error" in line], [],
@@ -115,7 +116,7 @@ def status_number(node, name):
     return int(re.search(r"^%s (\d+)$" % name, t.cat(node.path(".lockfs", "status")), re.MULTILINE)[1])
 
 
-def number_of_last(node):
+def last_token(node):
     return status_number(node, "token")
 
 
@@ -165,13 +166,13 @@ def full(node, disk):
 
 
 def restarts(node, disk):
-    """Starts on a full disk."""
-    numbers = []
+    """Restarts the daemon while the disk is full."""
+    tokens = []
     for how in ("kill", "stop"):
         if node.process.poll() is None:
             agent = t.Agent()
             fd = agent.acquire(node.path("kept", "x"))
-            numbers.append(agent.token_of(fd))
+            tokens.append(agent.token_of(fd))
             disk.fill()
             users, error = use_up(node)
             t.same(error, "ENOSPC", "claims get ENOSPC when the disk is filled again")
@@ -194,20 +195,20 @@ def restarts(node, disk):
             disk.free()
             node.start()
         if how == "kill":
-            # If the full disk has cost the file `holders`, the claims stay until their leases expire.
+            # If there was no space for the daemon's saved list of holders, the claims stay until their leases expire.
             t.comes_true(lambda: not t.cat(node.path("kept", "holders")))
-        t.same(t.cat(node.path("kept", "holders")), "", how + ": no claim is wrongly there")
+        t.same(t.cat(node.path("kept", "holders")), "", how + ": no stale claim is left")
         t.ok(os.path.isdir(node.path("busy")), how + ": every lock is there")
         if os.path.exists(disk.path + "/filler"):
             disk.free()
-        t.ok(t.comes_true(lambda: isinstance(t.outcome(_once, node, numbers), int)),
+        t.ok(t.comes_true(lambda: isinstance(t.outcome(_once, node, tokens), int)),
              how + ": locks are granted when the disk has room again")
-    t.same(numbers, sorted(set(numbers)), "tokens grow across restarts on the full disk")
+    t.same(tokens, sorted(set(tokens)), "tokens grow across restarts on the full disk")
 
 
-def _once(node, numbers):
+def _once(node, tokens):
     fd = t.acquire(node.path("kept", "y"))
-    numbers.append(t.token_of(fd))
+    tokens.append(t.token_of(fd))
     os.close(fd)
     return fd
 

@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""Nothing can be created below the mount point while the daemon is not running. Also tests when the daemon refuses
-to start."""
+"""Tests the guard, a mount below lockfs that keeps programs from taking local locks while no daemon runs.
+
+The test stops or kills the daemon, and then tries to create files. It also checks that a start is refused
+with a bad command line, mount point or data directory.
+"""
 
 import os
 import signal
@@ -21,7 +24,7 @@ def cannot_create(node, when, errnos):
 
 
 def nothing_looks_free(node):
-    """Programs take ENOENT for a lock that nobody holds."""
+    """No call may fail with ENOENT, which programs interpret as a free lock."""
     for who, agent in (("root", t.Agent()), ("a user", t.Agent(65534))):
         for path in (node.path("x"), node.path("files", "x")):
             for call, *more in (["stat"], ["readlink"], ["unlink"], ["rmdir"], ["cat"],
@@ -94,7 +97,7 @@ def _immutable_works():
 def unguarded():
     node = t.Node("--unguarded")
     node.start()
-    t.same(len(t.mounts(node.mount)), 1, "--unguarded lays no guard")
+    t.same(len(t.mounts(node.mount)), 1, "--unguarded mounts no guard")
     node.stop()
     t.same(t.mounts(node.mount), [], "a daemon with --unguarded leaves nothing mounted")
     os.mkdir(node.path("d"))
@@ -102,7 +105,7 @@ def unguarded():
 
 
 def refused(node, name, *words, code=t.EXIT_REFUSED):
-    """A start that must not happen: its exit code, and a message that has one of these words."""
+    """Checks that a start fails with this exit code, and with a message that contains one of these words."""
     before = t.mounts(node.mount)
     result = t.start_refused(node)
     t.same(result.returncode, code, name + ": the start is refused")
@@ -169,7 +172,7 @@ def command_line():
 
 
 def background():
-    """Without -f the daemon has mounted when the command returns, and goes on by itself."""
+    """Without -f, lockfsd returns once the filesystem is mounted, and keeps running in the background."""
     node = t.Node()
     argv = [argument for argument in node.argv() if argument != "-f"]
     with open(node.log_path, "a") as log:

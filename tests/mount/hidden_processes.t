@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Neither the tool nor the daemon assumes that a process has exited just because /proc hides it."""
+"""Tests that neither the tool nor the daemon assumes that a process has exited just because /proc hides it.
+
+They run with a /proc that is mounted with hidepid, or that belongs to another PID namespace.
+"""
 
 import ctypes
 import os
@@ -27,7 +30,10 @@ VIEWS = {"hidepid=1": with_proc("hidepid=1"), "hidepid=2": with_proc("hidepid=2"
 
 
 def hidden_cat():
-    """A process is not dumpable if its user may not read its program."""
+    """
+    Returns a copy of cat that users may execute but not read. Its processes are not dumpable, so hidepid
+    hides them.
+    """
     program = t.for_all_users("/bin/cat")
     os.chmod(program, 0o711)
     return program
@@ -38,7 +44,7 @@ def start(argv):
 
 
 def echoes(process):
-    """Whether the cat behind this process runs."""
+    """Returns whether the cat that this process has started still copies its input."""
     return t.outcome(process.stdin.write, b"\n") == 1 and process.stdout.readline() == b"\n"
 
 
@@ -48,7 +54,7 @@ def is_free(path):
 
 def run(node):
     tool = t.for_all_users(t.BUILD + "/lockfs")
-    # The command ends when its child has become the hidden cat.
+    # The command starts the hidden cat in the background, and exits when the test writes to its FIFO.
     leaves = ["sh", "-c", 'exec 3<&0; setsid %s <&3 & echo $$ >&2; read line <"$0"' % hidden_cat()]
     jobs = {}
     for number, (view, prefix) in enumerate(VIEWS.items()):
@@ -75,7 +81,7 @@ def run(node):
 
 
 def killed_run(node):
-    """The keeper cannot kill a process of root, as under sudo."""
+    """The command runs as root, as it would under sudo, so the keeper cannot kill it."""
     tool, path = t.for_all_users(t.BUILD + "/lockfs"), node.path("killed")
     sudo = t.for_all_users("/usr/bin/setpriv")
     os.rename(sudo, sudo := t.base() + "/sudo")
@@ -92,7 +98,7 @@ def killed_run(node):
 
 
 def overtime(node):
-    """Nor can it do that after --max-time."""
+    """--max-time expires, but the command has changed its UID and cannot be killed."""
     tool, path = t.for_all_users(t.BUILD + "/lockfs"), node.path("overtime")
     job = start([*AS_NOBODY.split(), "--inh-caps", "+setuid", "--ambient-caps", "+setuid", tool, "run", "--max-time", str(t.SLOW),
                  "--grace", "0", path, "setpriv", "--reuid=1", "cat"])
@@ -119,7 +125,10 @@ def the_tool():
 
 
 class Blind(t.Node):
-    """Without CAP_SYS_PTRACE, root sees no process that is not dumpable, nor one with more rights."""
+    """
+    A daemon without CAP_SYS_PTRACE. It cannot see processes that are not dumpable, or that have more
+    capabilities.
+    """
 
     proc = "hidepid=2,gid=1"  # by default the group of root is exempt
 
@@ -129,7 +138,7 @@ class Blind(t.Node):
 
 
 def end_flock_blockers(device):
-    """Both are stopped first, since each would replace the other."""
+    """Kills the flock blocker and its standby. Both are suspended first, since each would restart the other."""
     pids = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and
             t.outcome(t.cat, "/proc/%s/comm" % pid) == "lockfs-block\n" and
             "LOCKFSD_FLOCK_BLOCKER=%d %s" % (device, t.base()) in t.outcome(t.cat, "/proc/%s/environ" % pid)]
@@ -155,7 +164,7 @@ def the_daemon():
 
     def has_ended():
         return "has exited" in t.run([t.BUILD + "/lockfs", "status", path]).stdout
-    t.ok(not t.comes_true(has_ended, 0.5), "a new worker does not take the hidden holder of a lockfile for ended")
+    t.ok(not t.comes_true(has_ended, 0.5), "a new worker does not assume that the hidden holder of a lockfile has exited")
     holder.stdin.close()
     t.ok(t.comes_true(has_ended), "the worker notices when the hidden holder does end")
 

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""A trial run by root does not block a user's job, root can freeze any lock, and a group can share a lock."""
+"""Tests jobs and locks that several users touch, by running the lockfs tool under different UIDs.
+
+A trial run by root must not block a user's job, and a user must not be able to suppress root's job. Root can
+freeze any lock, which means holding it with `lockfs lock`. A group can share a lock.
+"""
 
 import grp
 import json
@@ -42,7 +46,7 @@ def at_terminal(*words, **named):
     os.close(slave)
 
 
-def tries(node):
+def trial_runs(node):
     ways = {
         "job": lambda path, mask: job(0, path, umask=mask),
         "failed-job": lambda path, mask: lockfs(0, "run", *ONCE, "--attempts", "1", path, "false", umask=mask),
@@ -77,7 +81,7 @@ def roots_job(node):
         os.chmod(path, mode)
         for options in ((), ("--any-owner",)):
             job(MALLORY, path, "--time-zone", "Asia/Tokyo", *options)
-        t.same(job(0, path, "--attempts", "9"), RAN, "a user's success under root's %s file is not root's" % name)
+        t.same(job(0, path, "--attempts", "9"), RAN, "a user's success under root's %s file does not count for root's job" % name)
         lockfs(MALLORY, "jobs", "--forget", path)
         t.same(job(0, path), DONE, "a user cannot forget root's job under a %s file" % name)
     for name, squat in (("file", lambda path: None), ("directory", lambda path: lockfs(MALLORY, "create", path))):
@@ -102,9 +106,9 @@ def by_hand(node):
         lockfs(ALICE, "run", *ONCE, "--label", "x", "--attempts", "1", path, "false")
         result = lockfs(0, "run", "--by-hand", path, "echo", "ran")
         t.same((result.returncode, result.stdout, "--any-owner" in result.stderr), (77, "", True),
-               "root's run by hand does not pass for that of a user's job that root has left %s" % name)
+               "root's --by-hand is refused for a user's job (%s by root before)" % name)
         t.same([job(0, path, "--by-hand", "--any-owner"), job(ALICE, path, "--label", "x")], [RAN, DONE],
-               "with --any-owner it counts for the user's job that root has left %s" % name)
+               "root's --by-hand --any-owner counts for a user's job (%s by root before)" % name)
 
 
 def reports(node):
@@ -118,8 +122,8 @@ def reports(node):
     for uid in (ALICE, 0):
         t.wait_until(lambda: lockfs(uid, "run", "--once-per", "1s", path, "true").returncode == 0)
     t.wait_until(lambda: "OVERDUE" in rows()[0])
-    t.same((rows()[1].endswith(" tried by root"), labels()), (True, ["/short"]), "root's try raises no alarm")
-    t.ok(t.user_name(ALICE) in lockfs(0, "jobs", path).stdout, "jobs NAME shows the user's job, and not root's try")
+    t.same((rows()[1].endswith(" tried by root"), labels()), (True, ["/short"]), "root's trial run raises no alarm")
+    t.ok(t.user_name(ALICE) in lockfs(0, "jobs", path).stdout, "jobs NAME shows the user's job, and not root's trial run")
     t.wait_until(lambda: lockfs(0, "run", "--once-per", "1s", path, "true").returncode == 0)
     t.same([re.sub(r"\d+", "ID", label) for label in sorted(labels())], ["/short", "/short#ID"],
            "from its second period on, root's job has metrics beside the user's")
@@ -156,7 +160,7 @@ def freezes(node):
         t.same(lockfs(0, "unlock", path).returncode, 0, "root unlocks a user's " + name)
         t.same((waiter.communicate()[0], job(ALICE, path)), ("ran\n", DONE), "the user's job goes on under the " + name)
     t.same(lockfs(ALICE, "set", directory, "limit=2").returncode, 0, "the user raises the limit after the freeze")
-    t.same(freeze(directory), 77, "root is not led to believe that one of a user's slots is a freeze")
+    t.same(freeze(directory), 77, "root's freeze of a user's semaphore is refused, since it would take only one slot")
     t.Agent(ALICE).symlink("frozen.lock", node.path("link"))
     t.ok(freeze(node.path("link")) != 0, "root freezes nothing through a user's symbolic link")
     t.same(lockfs(BOB, "lock", "--reason", "mine", file).returncode, 77, "only root freezes other users' locks")
@@ -171,7 +175,7 @@ def groups(node):
     t.same(job(MALLORY, path, groups=())[0], 77, "a user outside the group cannot use its lock")
     lockfs(ALICE, "run", *ONCE, "--attempts", "1", path, "false", umask=0o077)
     t.same([job(BOB, path, umask=0o077), job(ALICE, path), job(BOB, path)], [RAN, DONE, DONE], "the members share one job")
-    t.same(job(0, path), RAN, "root does not believe the group's success")
+    t.same(job(0, path), RAN, "the group's success does not count for root's job")
     lockfs(ALICE, "lock", "--reason", "mine", path)
     t.same(lockfs(BOB, "run", "--try", path, "true").returncode, 75, "the members keep each other out")
     claim = [name for name in os.listdir(path) if name.startswith("manual.")][0]
@@ -191,7 +195,7 @@ def groups(node):
 
 def test():
     node = t.Node().start()
-    for part in (tries, roots_job, by_hand, reports, alarms, freezes, groups):
+    for part in (trial_runs, roots_job, by_hand, reports, alarms, freezes, groups):
         t.note(part.__name__)
         part(node)
 

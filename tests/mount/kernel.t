@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests which FUSE features the kernel offers, and how the daemon handles what the kernel may do to its mount."""
+"""Tests the daemon on kernels that lack a FUSE feature, or that limit how long a request may take.
+
+A preloaded library imitates older kernels by removing capabilities from the FUSE_INIT request.
+"""
 
 import os
 
@@ -13,7 +16,7 @@ PASSTHROUGH = 1 << 37
 
 
 def refused():
-    """A kernel that would keep locks to itself."""
+    """The daemon refuses to start if the kernel would handle locks locally instead of forwarding them."""
     node = t.Node(environment=dict(t.preload("strip_init"), LOCKFS_TEST_STRIP="0"))
     node.start().make_unlimited()
     os.close(t.acquire(node.unlimited("x")))
@@ -28,7 +31,7 @@ def refused():
 
 
 def overlay():
-    """Through an overlay filesystem flock would be local: the kernel refuses to mount one, or we warn."""
+    """flock through overlayfs would be local. Either the kernel refuses such a mount, or the daemon warns."""
     node = t.Node(environment=dict(t.preload("strip_init"), LOCKFS_TEST_STRIP="0"))
     for mask in (0, PASSTHROUGH):
         node.environment["LOCKFS_TEST_STRIP"] = str(mask)
@@ -53,7 +56,10 @@ def overlay():
 
 
 def request_timeout():
-    """The kernel ends a mount whose requests get too old. Both are large: other mounts may be made now."""
+    """
+    The kernel aborts a mount if a request exceeds its timeout, so the daemon must limit waits. The values
+    here are large because they also apply to other FUSE mounts that are created in the meantime.
+    """
     node = t.Node()
     for name, value, wait_max_ms in (("default", 60000, 65535 * 500), ("max", 50000, 50000 * 500)):
         name = "fs.fuse.%s_request_timeout" % name

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Labels: the command and the reason of a claim or a wait, and the names of users."""
+"""Tests the label of a claim or a waiter, which consists of a command name and a reason.
+
+Labels are set by ioctl and by `lockfs run`. They and the user's name are read back from control files and the
+tool.
+"""
 
 import json
 import os
@@ -20,7 +24,7 @@ def lockfs(*args):
 
 
 def on_terminal(locale, *args):
-    """What the tool prints there, as bytes."""
+    """Runs the tool on a pseudoterminal, and returns its output as bytes."""
     master, terminal = os.openpty()
     t.run([LOCKFS, *args], stdout=terminal, stderr=terminal, env=dict(os.environ, LC_ALL=locale))
     os.write(terminal, b"END")
@@ -35,7 +39,7 @@ def on_terminal(locale, *args):
 def bad_labels(node):
     os.mkdir(node.path("bad"))
     fd = t.plain(node.path("bad", "a"))
-    t.same(t.outcome(t.label, fd, b"c" * 63, b"r" * 255), None, "the longest label is taken")
+    t.same(t.outcome(t.label, fd, b"c" * 63, b"r" * 255), None, "the longest label is accepted")
     for what, command, reason in [("a command without a NUL", b"c" * 64, b""),
                                   ("a reason without a NUL", b"", b"r" * 256),
                                   ("a newline", b"a\nb", b""), ("an escape", b"", b"\033[2J")]:
@@ -94,13 +98,13 @@ def labelled_run(node):
     running = subprocess.Popen([LOCKFS, "run", "--reason", REASON, "--label", "cat", path, "-c", "KEY=SECRET cat"],
                                stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
     t.wait_until(lambda: t.rows(path + "/holders"))
-    waiter, stranger = t.Agent(uid=NOBODY), t.Agent()
-    stranger.setuid(UNKNOWN_USER)
+    waiter, unknown_user = t.Agent(uid=NOBODY), t.Agent()
+    unknown_user.setuid(UNKNOWN_USER)
     fd = waiter.plain(path + "/w")
     waiter.label(fd, b"my job", b"next")
     waiter.begin("flock", fd, t.EXCLUSIVE)
     t.wait_until(lambda: t.rows(path + "/waiters"))
-    stranger.begin("flock_file", path + "/s", t.EXCLUSIVE)
+    unknown_user.begin("flock_file", path + "/s", t.EXCLUSIVE)
     t.wait_until(lambda: len(t.rows(path + "/waiters")) == 2)
     control_files(node, path)
     tool(node, path)

@@ -14,7 +14,10 @@ ANCESTORS = 64
 
 
 def open_many(path, count):
-    """Opens without claiming; the descriptors, and why there are no more of them."""
+    """
+    Opens the file up to `count` times without locking it. Returns the descriptors, and the errno that ended
+    the loop or 0.
+    """
     fds = []
     try:
         for _ in range(count):
@@ -25,7 +28,7 @@ def open_many(path, count):
 
 
 def fill_many(prefix, count):
-    """Claims files, each with a whole content; the descriptors, and why there are no more."""
+    """Claims up to `count` files and fills each. Returns the descriptors, and the errno that ended the loop or 0."""
     fds = []
     try:
         for i in range(count):
@@ -37,7 +40,7 @@ def fill_many(prefix, count):
 
 
 def handles(node):
-    """As many open files as a node can have, by four programs."""
+    """Four processes together open as many files as a node allows."""
     path = node.path("file")
     agents = [t.Agent() for _ in range(4)]
     share = HANDLES // len(agents)
@@ -132,7 +135,7 @@ def ancestors(node):
     holder, newest = t.Agent(), t.Agent()
     mine = holder.token_of(holder.flock_file(lock + "/x", t.SHARED))
     theirs = newest.token_of(newest.flock_file(lock + "/x", t.SHARED))
-    # The reader is the first one looked at, and the holder the last.
+    # The search counts the reader itself, so the deepest process is one level too far from the holder.
     line = [holder]
     for _ in range(ANCESTORS):
         line.append(line[-1].child())
@@ -146,7 +149,7 @@ def ancestors(node):
 
 
 def file_size():
-    """Where a file of the daemon may not grow further, the disk counts as full."""
+    """The daemon treats reaching RLIMIT_FSIZE like a full disk."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, hard))
     node = t.Node()

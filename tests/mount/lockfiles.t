@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Lockfiles on one machine (rule A6), and which process holds them (rule C21)."""
+"""Tests lockfiles on one machine (rule A6), and which process counts as their holder (rule C21).
+
+Shell scripts and dotlockfile create the lockfiles, both on the host and in PID namespaces that stand for
+containers.
+"""
 
 import os
 import select
@@ -9,9 +13,9 @@ import lockfs_test as t
 
 AS_USER = "setpriv --reuid=65534 --regid=65534 --clear-groups "
 CONTAINER = "unshare -pf "
-WITH_PID, PRESUMED, NOBODY = "signed", "held while its script lives", "ordinary while its script lives"
+WITH_PID, PRESUMED, NOBODY = "a lockfile with a PID", "held while its script lives", "ordinary while its script lives"
 
-# Each script makes $F, and lives until its input ends, which is also its descriptor 3.
+# Each script creates $F, and then runs until its standard input is closed. Descriptor 3 is a copy of that input.
 PID_CASES = [
     (WITH_PID, "(set -C; echo $$ >$F)"),
     (WITH_PID, "set -C; printf '%10d\\nmore\\n' $$ >$F"),
@@ -56,8 +60,8 @@ def write(path, text):
 
 def by_liblockfile(node):
     """
-    dotlockfile unlinks a lockfile that was released while it examined it, and that may be another's
-    by then.
+    If a lockfile is released while dotlockfile examines it, dotlockfile unlinks the name. By then the name
+    may belong to the next holder.
     """
     path = make(node, "liblockfile")
     a, b = t.Agent(), t.Agent()
@@ -83,7 +87,7 @@ def by_liblockfile(node):
 
 
 def followed(node):
-    """tail -F looks for the name anew when nothing changes about what it has open."""
+    """tail -F must notice when a lockfile is replaced by another one of the same name."""
     path = make(node, "followed")
     os.close(t.acquire(path + "/f.lock"))
     write(path + "/f.lock", "first\n")
@@ -100,7 +104,7 @@ def followed(node):
 
 
 def listed_and_changed(node):
-    """A listing ends, although each entry is renamed, or made anew, as soon as it is read."""
+    """A directory listing terminates even if each entry is renamed or recreated as soon as it is read."""
     path = make(node, "changed")
     names = ["%s%d.lock" % (name, i) for name in "ab" for i in range(7)]
     for name in names:
@@ -122,14 +126,14 @@ def listed_and_changed(node):
 
 
 class Container:
-    """A shell that is the first process of a pid namespace, with /proc of its own."""
+    """A shell that is PID 1 of a new PID namespace, with its own /proc."""
 
     def __init__(self):
         self.process = subprocess.Popen(["unshare", "-pf", "--kill-child", "--mount-proc", "sh"],
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                         stderr=subprocess.STDOUT, text=True,
                                         env=os.environ | {"LC_ALL": "C"})
-        self.runs(":")  # it is there
+        self.runs(":")  # wait until the shell is ready
 
     def runs(self, command):
         """Runs the command, and returns the last line that it has printed."""
@@ -142,15 +146,15 @@ class Container:
             said = line.strip() or said
 
     def does(self, command):
-        """Whether it succeeds."""
+        """Runs the command, and returns whether it succeeded."""
         return self.runs(command + " && echo did || echo did not") == "did"
 
     def holds(self, command):
-        """Whether it succeeds in a script, which then runs as long as the container."""
+        """Like does(), but the script that runs the command stays alive as long as the container."""
         return self.runs("{ sh -c '%s && echo did && exec sleep 1000' & } | head -1" % command) == "did"
 
     def first(self):
-        """Its first process, as we see it."""
+        """Returns the PID of the container's shell, as the test sees it."""
         with open("/proc/%d/task/%d/children" % ((self.process.pid,) * 2)) as file:
             return file.read().split()[0]
 
@@ -166,7 +170,7 @@ def start_holder(take, *wrapper):
 
 
 def in_containers(node):
-    """A program that checks a lockfile by its pid finds no process of another container."""
+    """A program cannot see the PIDs of another container, so it considers that container's lockfiles stale."""
     path = make(node, "contained")
     lock = path + "/x.lock"
     take = "dotlockfile -p -r 0 -l " + lock
@@ -210,7 +214,7 @@ def in_containers(node):
          "the lockfile of a process that has entered a container is protected from others")
     t.ok(two.does("dotlockfile -u " + lock), "a container's own processes may remove its lockfile")
     holder.communicate("\n")
-    # Numbers are small in containers: this one must not be somebody else's in the next.
+    # Use up the low PIDs, so that the holder's PID does not happen to exist in the other container.
     two.runs("for i in $(seq 50); do /bin/true; done")
     t.ok(two.holds(take), "the container takes the lockfile again")
     two.end()
@@ -223,33 +227,33 @@ def in_containers(node):
 
 
 def with_container(node):
-    """A lockfile with a PID goes when its PID namespace ends, and not earlier."""
+    """A lockfile with a PID is removed when its PID namespace ends, and not earlier."""
     path = make(node, "ends")
     outer = Container()
     outer.runs("cd %s; sh -Cc 'echo $$ >ended.pid; echo data >data.lock'; unshare -pf sh -Cc 'echo $$ >nested.pid'" % path)
     t.run(["unshare", "-m", "sh", "-Cc", "echo $$ >%s/host.pid" % path])
-    t.ok(t.comes_true(lambda: "nested.pid" not in os.listdir(path)), "a lockfile goes with a nested container")
+    t.ok(t.comes_true(lambda: "nested.pid" not in os.listdir(path)), "a lockfile is removed when its nested container ends")
     node.restart()
     settle(node)
     t.same(sorted(os.listdir(path)), ["data.lock", "ended.pid", "host.pid"],
            "the lockfile of a process that has ended stays while its container runs")
     outer.end()
     t.ok(t.comes_true(lambda: sorted(os.listdir(path)) == ["data.lock", "host.pid"]),
-         "only its lockfile with a PID goes with a container, also after a restart of the daemon")
+         "the end of a container removes only its lockfile with a PID, even after a restart of the daemon")
     t.ok("its container has ended" in t.run([t.BUILD + "/lockfs", "log", path + "/ended.pid"]).stdout,
          "lockfs log says why the lockfile has gone")
     t.run(["rm", "-r", path])
 
 
 def daemon_in_container(_):
-    """The next run of a container that has lockfsd in it begins with process 1, too."""
+    """lockfsd itself runs in a container. When the container is restarted, the same PIDs are used again."""
     node = t.Node()
     script = 'cd /; "$@" & i=0; until [ -d "$L" ] || [ $i = 300 ]; do sleep 0.1; i=$((i+1)); done; '
     for does, name in (("mkdir", "made in one run"), ("rmdir", "removed in the next one")):
         result = t.run(["unshare", "-pf", "--kill-child", "--mount-proc", "sh", "-c",
                         script + does + ' "$L/x.lock"; said=$?; kill $!; wait $!; exit $said', "sh",
                         *node.argv()], env=os.environ | {"L": node.path("files")})
-        t.same(result.returncode, 0, "lockfsd in a container: a lockfile is: " + name)
+        t.same(result.returncode, 0, "lockfsd in a container: a lockfile is " + name)
 
 
 def over_restart(node):
@@ -283,13 +287,16 @@ def lives_of_lockfiles():
 
 
 def listed(node):
-    """For each lockfile, whether its holder has ended."""
+    """Maps the name of each listed lockfile to whether its holder has exited."""
     lines = [line.split() for line in node.cat("files", "holders").splitlines()]
     return {words[6]: words[-1] == "ended" for words in lines}
 
 
 def settle(node):
-    """Ends are reported in their order, so all earlier ones are known after this one."""
+    """
+    Waits until the daemon has handled all earlier process exits. It handles them in order, so this waits for
+    a new one.
+    """
     t.run(["cp", "/dev/null", node.path("files", "last.lock")])
     t.wait_until(lambda: "last.lock" not in listed(node))
     os.unlink(node.path("files", "last.lock"))
@@ -299,7 +306,7 @@ def try_all(node, place, prefix, rows, meanwhile=lambda: None):
     scripts = {}
     for number, (kind, text) in enumerate(rows):
         name = "%s-%d.lock" % (place.replace(" ", "-"), number)
-        # The outer shell is the process 1 of a container.
+        # In a container, the outer shell is PID 1.
         script = subprocess.Popen([*prefix.split(), "sh", "-c", 'exec 3<&0; sh -ec "$0"; true', text + "\necho made; cat; true"],
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True,
                                   env={**os.environ, "F": node.path("files", name), "TEST": str(os.getpid())})
@@ -318,7 +325,7 @@ def try_all(node, place, prefix, rows, meanwhile=lambda: None):
     check("at work", {WITH_PID: False, PRESUMED: False, NOBODY: None})
     for script, _, _ in scripts.values():
         script.communicate(timeout=60)
-    # A lockfile with a PID goes with its container.
+    # A lockfile with a PID is removed when its container ends.
     check("afterwards", {PRESUMED: None, NOBODY: None} | ({} if prefix == CONTAINER else {WITH_PID: True}))
 
 

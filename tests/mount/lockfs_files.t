@@ -25,18 +25,18 @@ def file(node, name):
 
 
 def plain_text(text):
-    """What `\\ooo` in `holders`, `locks` and `events` stands for."""
+    """Decodes the octal escapes of `holders`, `locks` and `events` into bytes."""
     parts = re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), text)
     return parts.encode("latin-1")
 
 
 def events(node):
-    """All events that are kept; each line must be JSON."""
+    """Returns all events in `.lockfs/events`. Each line must be valid JSON."""
     return [json.loads(line) for line in t.cat(file(node, "events")).splitlines()]
 
 
-def some(node, **wanted):
-    """The events that have these fields."""
+def find_events(node, **wanted):
+    """Returns the events whose fields have these values."""
     return [event for event in events(node)
             if all(event.get(key) == value for key, value in wanted.items())]
 
@@ -91,7 +91,7 @@ def cluster(node):
     t.put(path, "ttl 20\n")
     t.same(t.cat(path).splitlines()[0], "ttl 20", "root sets the TTL")
     t.same(t.cat(node.path(".ttl")), "20\n", "the cluster's TTL is that of locks without one of their own")
-    t.same([(event["value"], event["pid"]) for event in some(node, event="setting", setting="ttl")],
+    t.same([(event["value"], event["pid"]) for event in find_events(node, event="setting", setting="ttl")],
            [("20", os.getpid())], "a change of the TTL is an event")
     t.put(path, "ttl 10")
     t.same(t.cat(node.path(".ttl")), "10\n", "a line for .lockfs/settings needs no newline")
@@ -110,16 +110,19 @@ def cluster(node):
     t.same(sorted(set(t.status(node)) - set(explained)), [], "lockfs(5) explains each line of .lockfs/status")
 
 
-# ---- what events say
+# ---- the contents of events
 
 
 def wrong_idiom(agent, path):
-    """A claim that is closed at once; on a slow machine it may take too long to be noticed."""
+    """
+    Acquires a claim and closes it at once. Callers retry, because a slow machine may take too long for a
+    short claim.
+    """
     agent.close(agent.acquire(path))
 
 
 def story(node):
-    """One lock with a hostile name, and all that can happen to it."""
+    """Causes each kind of event on a lock whose name needs escaping."""
     name = b'a "b"\\\n\t\xff\xc3\xa4\x01/in'
     path = os.path.join(os.fsencode(node.mount), name)
     shown = "/" + "".join(chr(byte) if 0x20 < byte < 0x7f and byte != 0x5c else "\\%03o" % byte
@@ -129,40 +132,40 @@ def story(node):
     held = a.open(path + b"/\xfe x", t.CLAIM)
     number = a.token_of(held)
     a.close(held)
-    granted = some(node, lock=shown, event="granted")
+    granted = find_events(node, lock=shown, event="granted")
     t.same(len(granted), 1, "`events` shows the lock as %s" % shown)
     t.same(plain_text(granted[0]["lock"]), b"/" + name, "the escaped name of a lock decodes to its bytes")
     t.same(plain_text(granted[0]["file"]), b"\xfe x", "the escaped name of a file decodes to its bytes")
     t.same({key: granted[0][key] for key in ("token", "kind", "mode", "node", "pid", "uid")},
            {"token": number, "kind": "create", "mode": "exclusive", "node": HOST, "pid": a.pid,
             "uid": 0}, "a grant names the claim and the process")
-    t.ok(t.comes_true(lambda: some(node, lock=shown, event="released", token=number)), "a release is an event")
+    t.ok(t.comes_true(lambda: find_events(node, lock=shown, event="released", token=number)), "a release is an event")
     t.ok(abs(granted[0]["time"] - os.stat(file(node, "events")).st_mtime) < 60,
          "the time of an event is that of the wall clock")
-    t.same([event["pid"] for event in some(node, lock=shown, event="mkdir")], [os.getpid()],
+    t.same([event["pid"] for event in find_events(node, lock=shown, event="mkdir")], [os.getpid()],
            "mkdir is an event, with its caller")
 
     fa = a.open(path + b"/f", t.PLAIN)
     fb = b.open(path + b"/f", t.PLAIN)
     a.flock(fa, t.SHARED)
     b.begin("flock", fb, t.EXCLUSIVE)
-    t.ok(t.comes_true(lambda: some(node, lock=shown, event="queued", pid=b.pid)), "a wait is an event")
+    t.ok(t.comes_true(lambda: find_events(node, lock=shown, event="queued", pid=b.pid)), "a wait is an event")
     b.signal(signal.SIGKILL)
-    t.ok(t.comes_true(lambda: some(node, lock=shown, event="unqueued", pid=b.pid,
-                                   cause="cancelled")), "the end of a killed waiter is an event")
+    t.ok(t.comes_true(lambda: find_events(node, lock=shown, event="unqueued", pid=b.pid,
+                                          cause="cancelled")), "the end of a killed waiter is an event")
     b.kill()
-    t.same([(event["kind"], event["mode"]) for event in some(node, lock=shown, event="granted",
-                                                             file="f")],
+    t.same([(event["kind"], event["mode"]) for event in find_events(node, lock=shown, event="granted",
+                                                                    file="f")],
            [("flock", "shared")], "an event has the kind and the mode of a claim")
     a.flock(fa, t.UNLOCK)
     a.lockf(fa, os.F_TLOCK, 0)
-    t.ok(some(node, lock=shown, event="granted", kind="fcntl"), "a grant by fcntl is an event")
+    t.ok(find_events(node, lock=shown, event="granted", kind="fcntl"), "a grant by fcntl is an event")
     t.force(path + b"/f")
-    revoked = some(node, lock=shown, event="revoked")
+    revoked = find_events(node, lock=shown, event="revoked")
     t.same([(event["pid"], event["by_pid"], event["by_uid"]) for event in revoked],
            [(a.pid, os.getpid(), 0)], "a force is an event, with its caller")
     t.same([(event["pid"], event["token"]) for event in
-            some(node, lock=shown, event="lost", cause="forced")],
+            find_events(node, lock=shown, event="lost", cause="forced")],
            [(event["pid"], event["token"]) for event in revoked], "the loss by a force is an event, with its token")
     t.ok(a.is_killed(), "the holder of a forced claim is killed")
     a = t.Agent()
@@ -170,21 +173,21 @@ def story(node):
     held = a.open(path + b"/g", t.CLAIM)
     a.unlink(path + b"/g")
     a.close(held)
-    t.same([event["cause"] for event in some(node, lock=shown, file="g", event="released")],
+    t.same([event["cause"] for event in find_events(node, lock=shown, file="g", event="released")],
            ["unlinked"], "unlink by its own process is a release")
 
     for setting, value in ((".limit", "3"), (".ttl", "7.500"), (".delay", "1")):
         t.put(os.fsdecode(path) + "/" + setting, value)
     os.chmod(path, 0o750)
     os.chown(path, 1, 2)
-    t.same([(event["setting"], event["value"]) for event in some(node, lock=shown,
-                                                                 event="setting")],
+    t.same([(event["setting"], event["value"]) for event in find_events(node, lock=shown,
+                                                                        event="setting")],
            [(".limit", "3"), (".ttl", "7.500"), (".delay", "1"),
             ("mode", "0750"), ("uid", "1"), ("gid", "2")], "each change of a setting is an event, with its value")
 
     os.mkdir(node.path("short"))
     t.ok(t.comes_true(lambda: wrong_idiom(a, node.path("short", "x")) or
-                      some(node, event="short_claim", lock="/short", file="x", pid=a.pid)),
+                      find_events(node, event="short_claim", lock="/short", file="x", pid=a.pid)),
          "a claim that is closed at once is an event")
 
     a.open(path + b"/kept", t.CLAIM)
@@ -192,16 +195,16 @@ def story(node):
     node.kill()
     node.start()
     t.same([(event["lock"], event["file"], event["pid"], event["cause"])
-            for event in some(node, event="lost")], [(shown, "kept", a.pid, "restart")],
+            for event in find_events(node, event="lost")], [(shown, "kept", a.pid, "restart")],
            "a claim that a restart has ended is an event")
-    t.same([event["lock"] for event in some(node, event="delay_begun", value="1")], [shown],
+    t.same([event["lock"] for event in find_events(node, event="delay_begun", value="1")], [shown],
            "the beginning of a delay is an event")
-    t.same(len(some(node, event="restart")), 1, "a restart is an event")
+    t.same(len(find_events(node, event="restart")), 1, "a restart is an event")
     t.ok(min(event["index"] for event in events(node)) > last, "the events from before a restart are not repeated")
-    t.ok(t.comes_true(lambda: some(node, event="delay_ended", lock=shown)), "the end of a delay is an event")
+    t.ok(t.comes_true(lambda: find_events(node, event="delay_ended", lock=shown)), "the end of a delay is an event")
     a.kill()
     t.ok(t.comes_true(lambda: t.outcome(os.rmdir, path) is None), "rmdir of the lock with the odd name succeeds")
-    t.same(len(some(node, event="rmdir", lock=shown)), 1, "rmdir is an event")
+    t.same(len(find_events(node, event="rmdir", lock=shown)), 1, "rmdir is an event")
     os.rmdir(os.path.dirname(path))
     os.rmdir(node.path("short"))
     steps = [event["index"] for event in events(node)]
@@ -276,7 +279,7 @@ def follow(node):
         t.ok(t.comes_true(lambda: '"file":"%s"' % name in follower.text()),
              "tail -f shows the event of the file " + name)
 
-    # So many that the ring wraps while it is read.
+    # Produce so many events that the ring buffer wraps while tail reads it.
     size = os.stat(file(node, "events")).st_size
     churn(node, 6000)
     os.close(t.acquire(node.unlimited("final")))
@@ -356,8 +359,8 @@ def locks(node):
 
 def parse_metrics(text):
     """
-    A strict reader of Prometheus' text format: {(name, labels): value}, {name: type}. Raises
-    ValueError at what is not as it should be.
+    Parses the Prometheus text format strictly. Returns {(name, labels): value} and {name: type}, or raises
+    ValueError.
     """
     samples, types, helps = {}, {}, set()
     family = None
@@ -381,7 +384,7 @@ def parse_metrics(text):
         if not match or match[1] not in [family + part for part in parts] or (match[1], match[2]) in samples:
             raise ValueError("sample: " + line)
         if (types[family] == "counter") != family.endswith("_total"):
-            raise ValueError("a counter is called so: " + line)
+            raise ValueError("only counters, and all counters, must end in _total: " + line)
         samples[match[1], match[2]] = float(match[3]) if "." in match[3] else int(match[3])
     if set(types) != helps or {re.sub("_(bucket|sum|count)$", "", name) for name, _ in samples} != helps:
         raise ValueError("a family without samples")
@@ -408,7 +411,7 @@ def metrics(node):
     fd2 = b.plain(node.path("m", "z"))
     b.close(fd)
     b.close(fd2)
-    # `holders` no longer shows what is closed; it is counted when the log has it.
+    # A closed claim disappears from `holders` at once, but the metrics change only when its release is committed.
     t.wait_until(lambda: parse_metrics(t.cat(path))[0]["lockfs_used", 'what="claims"'] == 0)
     after, again = parse_metrics(t.cat(path))
     t.same(again, types, "the families of metrics stay the same")

@@ -1,14 +1,15 @@
 """Shared code of the tests on a real mount: TAP output, nodes and agents.
 
-A node is a lockfsd with a mount point and a data directory of its own. An agent is a process that
-makes system calls on the test's orders, so that one test can act as several programs and users.
+A node is a lockfsd with its own mount point and data directory. An agent is a process that makes system calls
+on behalf of the test, so that one test can act as several programs and users.
 
-main() runs the test in PID and mount namespaces of its own, so a daemon can see every process of the
-test, and none outside it. Process 1 there is the janitor, which ends and removes everything afterwards,
-even if the test dies or hangs.
+main() runs the test in new PID and mount namespaces, so a daemon can see every process of the test, and no
+others. PID 1 in that namespace is called the janitor. It kills the remaining processes and removes the test's
+files afterwards, even if the test crashes or hangs.
 
-Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has the helpers), OLD
-(how old clusters are when they begin, see tests/README.md), SLOW (a factor for all timeouts), FULL.
+Environment variables: LOCKFSD is the daemon (default: build/gcc/lockfsd), and BUILD is the directory with the
+other programs. OLD starts clusters with large counters, as if they had run for years (see tests/README.md).
+SLOW multiplies all timeouts. FULL=1 selects the long versions of the tests.
 """
 
 import ctypes
@@ -42,10 +43,10 @@ EXCLUSIVE, SHARED, UNLOCK, NONBLOCK = fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_U
 CLAIM = os.O_CREAT | os.O_EXCL | os.O_WRONLY
 PLAIN = os.O_CREAT | os.O_RDWR
 
-# The lock that Node.make_unlimited() makes.
+# The name of the lock that Node.make_unlimited() creates.
 UNLIMITED = "unlimited"
 
-# lockfs.h
+# These must match fs/lockfs.h.
 IOC_TOKEN = 2 << 30 | 8 << 16 | ord("L") << 8 | 1
 IOC_LEASE = 2 << 30 | 8 << 16 | ord("L") << 8 | 2
 IOC_ON_LOSS = 1 << 30 | 4 << 16 | ord("L") << 8 | 3
@@ -57,13 +58,13 @@ IOC_KEEP = 3 << 30 | 400 << 16 | ord("L") << 8 | 10
 IOC_GIVE_BACK = 3 << 30 | 400 << 16 | ord("L") << 8 | 11
 LOCKFILE = 1 << 63
 
-# run_test ends a test file after so many seconds.
+# tests/lib/run_test kills a test after this many seconds.
 TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT", 600))
 
-# Whether the longest runs have their full length, which takes too long for every change.
+# Whether to run the long versions of the tests, which are too slow to run for every change.
 FULL = bool(os.environ.get("FULL"))
 
-# The type of the guard among mounts().
+# The filesystem type that mounts() reports for the guard, which covers the mount point while no daemon runs.
 GUARD = "fuse"
 
 EXIT_USAGE = 64
@@ -71,7 +72,7 @@ EXIT_REFUSED = 69
 EXIT_FAILED = 70
 EXIT_REMOVED = 78
 
-# How old clusters are when they begin: 0, or an age of tests/lib/old_age.h.
+# The simulated age of new clusters, as defined in tests/lib/old_age.h. With 0 they are not aged.
 _old = 0
 
 CLONE_NEWTIME, CLONE_NEWNS, CLONE_NEWPID = 0x00000080, 0x00020000, 0x20000000
@@ -80,8 +81,8 @@ PR_SET_PDEATHSIG = 1
 
 def without_fencing(reason):
     """
-    Decorates a part of a test whose first argument is a running node or cluster. Fencing is off in that
-    cluster until the part returns.
+    A decorator that turns fencing off while a test function runs. The function's first argument must be a
+    running node or cluster.
     """
     def decorate(part):
         @functools.wraps(part)
@@ -96,13 +97,13 @@ def without_fencing(reason):
 
 
 def unfenced(reason):
-    """The options for a new cluster that has no fencing from its start."""
+    """Returns the options that create a cluster with fencing off, and prints the reason."""
     note("fencing is off: " + reason)
     return ["--fence", "off"]
 
 
 def unsupervised(reason):
-    """The options for a daemon without a supervisor."""
+    """Returns the options that run a daemon without a supervisor, and prints the reason."""
     note("there is no supervisor: " + reason)
     return ["--alone"]
 
@@ -119,7 +120,7 @@ _failed = 0
 
 
 def _call_sites():
-    """The lines of the test that have led to the present check, the innermost first."""
+    """Returns the call stack of the current check, innermost first, without the frames of this module."""
     return ["%s:%d, in %s()" % (os.path.relpath(frame.filename, REPOSITORY), frame.lineno, frame.name)
             for frame in reversed(traceback.extract_stack())
             if frame.filename != __file__ and frame.name != "<module>"]
@@ -130,15 +131,15 @@ def _is_errno_name(value):
 
 
 def _refuse_errno_name(condition):
-    """The outcome() of a failed call is a string, and would count as true."""
+    """Rejects an errno name as a condition. outcome() returns one for a failed call, and it would count as true."""
     if _is_errno_name(condition):
         raise TypeError("the condition is the error %s, which is neither true nor false" % condition)
 
 
 def ok(condition, name):
     """
-    One test point. Returns whether it holds. A failure is read alone, so `name` is a whole statement
-    with its subject, and the place of the check is printed below it.
+    Reports one check, and returns whether it passed. A failure is read without the checks around it, so
+    `name` should be a complete statement. The call stack is printed below a failure.
     """
     global _count, _failed
     _refuse_errno_name(condition)
@@ -159,7 +160,7 @@ def has_linux(major, minor):
 
 
 def skip(reason):
-    """One test point that could not be checked. It counts as a failure where CI=true."""
+    """Reports a skipped check. With CI=true, a skip counts as a failure."""
     global _count
     _count += 1
     print("ok %d # SKIP %s" % (_count, reason), flush=True)
@@ -190,7 +191,7 @@ def outcome(call, *args, **named):
 
 
 def eventually(call, *args, timeout_s=30):
-    """Repeats a call until it succeeds, and returns its result. Raises when the time is over."""
+    """Repeats a call until it succeeds, and returns its result. Raises WaitTimeout at the timeout."""
     last = None
 
     def succeeds():
@@ -203,7 +204,10 @@ def eventually(call, *args, timeout_s=30):
 
 
 def fails(errnos, name, call, *args, **named):
-    """One test point: the call, which `name` describes, fails with this errno or one of these."""
+    """
+    Checks that the call fails with one of `errnos`, which is a name or a tuple of names. `name` describes the
+    call.
+    """
     errnos = (errnos,) if isinstance(errnos, str) else errnos
     got = outcome(call, *args, **named)
     if not ok(got in errnos, "%s: must fail with %s" % (name, " or ".join(errnos))):
@@ -211,13 +215,13 @@ def fails(errnos, name, call, *args, **named):
 
 
 class WaitTimeout(Exception):
-    """Unlike TimeoutError this is no OSError, which outcome() would catch."""
+    """A wait has timed out. TimeoutError would not do, because it is an OSError and outcome() would catch it."""
 
 
 def comes_true(condition, timeout_s=30):
     """
-    Calls condition() until it is true or the time is over, and returns its last value. This is for
-    callers that judge the result, or that expect a timeout. All others use wait_until().
+    Polls condition() until it is true or the timeout expires, and returns its last value. Use this if you
+    check the result or expect a timeout. Otherwise use wait_until().
     """
     end = time.monotonic() + timeout_s * SLOW
     while True:
@@ -229,7 +233,7 @@ def comes_true(condition, timeout_s=30):
 
 
 def wait_until(condition, timeout_s=30):
-    """Calls condition() until it is true, and returns that value. Raises when the time is over."""
+    """Polls condition() until it is true, and returns that value. Raises WaitTimeout at the timeout."""
     value = comes_true(condition, timeout_s)
     if not value:
         raise WaitTimeout("the condition is still %r after %g seconds" % (value, timeout_s * SLOW))
@@ -243,7 +247,7 @@ with open(REPOSITORY + "/tests/lib/crash_patterns") as _file:
 
 
 def _report_crash(source, text):
-    """Copies the first report of a crash in the text to stderr, where run_test looks for it."""
+    """Copies the first crash report in the text to stderr, where run_test looks for it."""
     found = _CRASH.search(text)
     if found:
         lines = text[text.rfind("\n", 0, found.start()) + 1:].splitlines()
@@ -251,13 +255,13 @@ def _report_crash(source, text):
 
 
 def report_fatal_signal(source, returncode):
-    """A program without a supervisor may crash without any message."""
+    """Reports a crash that shows only in the exit status. A program without a supervisor may print nothing."""
     if returncode is not None and returncode < 0:
         _report_crash(source, "the process has died (%s)" % signal.strsignal(-returncode))
 
 
 def run(argv, timeout_s=60, **named):
-    """Runs a program to its end. A program that hangs is killed, and its returncode is None."""
+    """Runs a program and captures its output. At the timeout the program is killed, and `returncode` is None."""
     named.setdefault("stdin", subprocess.DEVNULL)
     named.setdefault("stdout", subprocess.PIPE)
     named.setdefault("stderr", subprocess.PIPE)
@@ -280,17 +284,17 @@ def shell(script, program="bash", timeout_s=60, **variables):
 
 
 def helper(name):
-    """The path of a program made from tests/mount/helpers/NAME.c."""
+    """Returns the path of the program that is built from tests/mount/helpers/NAME.c."""
     return "%s/tests/mount/helpers/%s" % (BUILD, name)
 
 
 def zone_at_noon():
-    """A value of TZ in which no day ends while a test runs."""
+    """Returns a value of TZ in which it is about noon now, so that midnight cannot pass during the test."""
     return "NOON%d" % (time.gmtime().tm_hour - 12)
 
 
 def preload(name):
-    """The environment that puts tests/mount/preload/NAME.c in front of the C library."""
+    """Returns the environment variables that preload the library built from tests/mount/preload/NAME.c."""
     library = "%s/tests/mount/preload/%s.so" % (BUILD, name)
     if not os.path.exists(library):
         raise FileNotFoundError(library)
@@ -299,12 +303,12 @@ def preload(name):
 
 
 def _unescape(text):
-    """mountinfo writes blanks, newlines and backslashes as octal numbers."""
+    """Decodes the octal escapes that mountinfo uses for spaces, newlines and backslashes."""
     return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), text)
 
 
 def _mount_lines(path):
-    """(device number, filesystem type) of what is mounted on `path`, the topmost last."""
+    """Returns (device number, filesystem type) for each mount on `path`, the topmost last."""
     found = []
     with open("/proc/self/mountinfo") as file:
         for line in file:
@@ -316,7 +320,7 @@ def _mount_lines(path):
 
 
 def mounts(path):
-    """The filesystem types that are mounted on `path`, the topmost last."""
+    """Returns the filesystem type of each mount on `path`, the topmost last."""
     return [kind for _, kind in _mount_lines(path)]
 
 
@@ -365,12 +369,12 @@ def pids(path):
 
 
 def status(node):
-    """`.lockfs/status` as a dictionary."""
+    """Returns the node's `.lockfs/status` as a dictionary."""
     lines = cat(node.path(".lockfs", "status")).splitlines()
     return dict(line.split(None, 1) for line in lines if " " in line)
 
 
-# ---- old nodes
+# ---- simulated age
 
 
 def is_old():
@@ -387,7 +391,10 @@ def make_old_argv(argv, age=None):
 
 
 def make_old(argv, age=None):
-    """Prepares the data of a daemon that `argv` will start, so that its new cluster is already old."""
+    """
+    Prepares the data directory of the daemon that `argv` will start, so that its cluster begins with large
+    counters.
+    """
     result = run(make_old_argv(argv, age))
     if result.returncode != 0:
         raise RuntimeError(result.stderr)
@@ -429,17 +436,17 @@ _test_pid = None
 
 
 def base():
-    """A directory of this test, on a disk, which every user may enter."""
+    """Returns the test's temporary directory. It is on a disk, and every user may enter it."""
     return _base
 
 
 def own_address():
-    """A loopback address for this test alone. On 127.0.0.1 another test could take a free port."""
+    """Returns a loopback address that no other running test uses, so that tests do not compete for ports."""
     return str(ipaddress.ip_address(0x7f010000 + os.getpid()))
 
 
 class Node:
-    """A daemon with the defaults that users get, so it fences. `process` is its supervisor."""
+    """A daemon with the default settings, which include fencing. `process` is its supervisor."""
 
     # A test that needs a daemon without a supervisor sets this to unsupervised(reason).
     alone = []
@@ -475,7 +482,7 @@ class Node:
         return self.path(UNLIMITED, *names)
 
     def make_unlimited(self):
-        """Makes the lock in which tests claim by name, unless the cluster has it."""
+        """Creates the lock UNLIMITED if it does not exist. Each file name in it is an independent lock."""
         make_unlimited(self.unlimited())
         return self
 
@@ -486,7 +493,10 @@ class Node:
             return file.read()
 
     def wait_for_log(self, text, timeout_s=60):
-        """Waits for the text in the log, or raises. The daemon may write it after it has answered the call."""
+        """
+        Waits until the log contains the text, or raises WaitTimeout. A message can lag behind the call that
+        caused it.
+        """
         if not comes_true(lambda: text in self.log(), timeout_s):
             raise WaitTimeout("%s does not say %r" % (os.path.basename(self.log_path), text))
         return True
@@ -495,7 +505,7 @@ class Node:
         return [LOCKFSD, "-f", *self.alone, "--data", self.data, *self.options, *options, self.mount]
 
     def spawn(self, *options):
-        """Starts the daemon, and waits for nothing."""
+        """Starts the daemon without waiting for its mount."""
         if _old and self.is_new and "--join" not in self.argv(*options):
             make_old(self.argv(*options))
         self.is_new = False
@@ -514,7 +524,7 @@ class Node:
         return code_and_output(self.member_argv(*words))
 
     def new_join_token(self, *words):
-        """Returns a join token from `lockfs member` with these words, by default `add`."""
+        """Runs `lockfs member` with these arguments, by default `add`, and returns the join token that it prints."""
         code, output = self.member(*(words or ["add"]), "--print-only")
         if code != 0:
             raise RuntimeError(output)
@@ -527,7 +537,7 @@ class Node:
         # For a daemon that has died the kernel may still answer stat(2), but not statfs(2).
         if isinstance(outcome(os.statvfs, self.mount), str):
             return False
-        # A dead mount may be taken away between the reading of mountinfo and this stat(2).
+        # A dead mount may have been unmounted since mountinfo was read, so compare the device numbers.
         return outcome(lambda: os.stat(self.mount).st_dev) == lines[-1][0]
 
     def start(self, *options):
@@ -552,7 +562,7 @@ class Node:
         return self.wait()
 
     def begin_drain(self):
-        """Sends SIGTERM, and returns when the daemon drains, which means that it refuses new claims."""
+        """Sends SIGTERM, and waits until the daemon is draining, which means that it refuses new claims."""
         self.process.terminate()
         if not comes_true(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
             raise RuntimeError("lockfsd does not drain")
@@ -561,7 +571,7 @@ class Node:
         return int(cat(os.path.join(self.data, "lock")))
 
     def pause(self):
-        """Stops the whole daemon until resume(). The supervisor would replace a stopped worker."""
+        """Suspends the worker until resume(). The supervisor is suspended too, or it would replace the worker."""
         suspend(self.process.pid)
         suspend(self.worker_pid())
 
@@ -570,7 +580,10 @@ class Node:
         os.kill(self.process.pid, signal.SIGCONT)
 
     def kill(self, spares_fencer=False):
-        """Kills the whole daemon, so that no worker takes over, and only the next daemon can stop the holders."""
+        """
+        Kills the supervisor, the worker and, unless `spares_fencer` is set, the fencer. No new worker takes
+        over. Without a fencer, the holders keep running until the next daemon starts.
+        """
         def children(pid):
             return [int(word) for word in outcome(cat, "/proc/%d/task/%d/children" % (pid, pid)).split() if word.isdigit()]
 
@@ -595,7 +608,7 @@ class Node:
         return int(self.status("VmRSS").split()[0])
 
     def status(self, field, task=None):
-        """A field of the worker's status in /proc."""
+        """Returns a field of /proc/PID/status for the worker, or for its thread `task`."""
         where = "/proc/%d" % self.worker_pid()
         with open(where + ("/task/%s" % task if task else "") + "/status") as file:
             for line in file:
@@ -612,7 +625,7 @@ def suspend(pid):
 
 
 def daemon_pids(directory):
-    """The pids of the supervisors and workers that have this directory or a path in it as an argument."""
+    """Returns the PIDs of the supervisors and workers whose command line names this directory or a path in it."""
     found = []
     for name in filter(str.isdigit, os.listdir("/proc")):
         program, *words = outcome(cat, "/proc/%s/cmdline" % name).split("\0")
@@ -638,7 +651,7 @@ def _unmount_all(path):
 
 
 def _unmount_below(directory):
-    """Takes away every mount in `directory`, the topmost first."""
+    """Unmounts everything below `directory`, the topmost mount first."""
     with open("/proc/self/mountinfo") as file:
         found = [_unescape(line.split()[4]) for line in file]
     for path in reversed([path for path in found if path.startswith(directory + "/")]):
@@ -654,9 +667,14 @@ def _unmount_below(directory):
 
 class Agent:
     """
-    A separate process that makes calls for the test. agent.open(path, flags), agent.flock(fd,
-    operation) and so on run the function of `os` or of AGENT_CALLS in that process, and return or raise
-    what it does. agent.begin("flock", ...) only starts the call: see ready() and finish().
+    A separate process that makes calls for the test.
+
+    agent.open(path, flags), agent.flock(fd, operation) and so on run the function of that name from
+    AGENT_CALLS or `os` in the agent. They return its result or raise its error. For a call that may block,
+    agent.begin("flock", ...) starts it, ready() tells whether it has returned, and finish() waits for the
+    result.
+
+    `pid` is the agent's PID in its own PID namespace, and `outer_pid` is its PID as the test sees it.
     """
 
     def __init__(self, uid=None, umask=None):
@@ -676,7 +694,7 @@ class Agent:
         _agents.append(self)
 
     def child(self):
-        """A child of this agent: it inherits the descriptors, and their numbers."""
+        """Forks this agent, and returns the child as a new agent. The child inherits the open descriptors."""
         mine, theirs = socket.socketpair()
         self.begin("fork")
         socket.send_fds(self.socket, [b"x"], [theirs.fileno()])
@@ -752,7 +770,10 @@ def forget_agent(agent):
 
 
 def outer_pid(parent, number):
-    """Returns our pid for the child of `parent` that has the pid `number` in its own pid namespace."""
+    """
+    Translates a PID into the test's PID namespace. `number` is the PID that a child of `parent` has in its
+    own namespace.
+    """
     for name in os.listdir("/proc"):
         if not name.isdigit():
             continue
@@ -838,7 +859,7 @@ def _ioctl_number(fd, code):
 
 
 def token_of(fd):
-    """The token of this handle's claim."""
+    """Returns the token of the claim that is held through this descriptor."""
     return _ioctl_number(fd, IOC_TOKEN)
 
 
@@ -855,7 +876,7 @@ def label(fd, command, reason=b""):
 
 
 def keep(fd, holder, reason=b"", duration_ms=0):
-    """Makes the handle's claim manual, or renews the holder's manual claim. Returns the token."""
+    """Turns the descriptor's claim into a manual claim, or renews the manual claim of `holder`. Returns the token."""
     asked = struct.pack("QQ128s256s", duration_ms, 0, holder, reason)
     return struct.unpack_from("QQ", fcntl.ioctl(fd, IOC_KEEP, asked))[1]
 
@@ -870,7 +891,7 @@ def unknown_ioctl(fd):
 
 
 def flock(fd, operation):
-    """Calls flock(2) directly, since Python repeats it after a signal."""
+    """Calls flock(2) through the C library, because Python's wrapper retries after EINTR."""
     if _libc.flock(fd, operation) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
@@ -891,12 +912,12 @@ def force(path, token=0, flags=os.O_RDONLY):
 
 
 def break_lockfile(top, path):
-    """Removes a lockfile of the directory for files `top`, even a protected one."""
+    """Removes the lockfile `path`, even if it is protected. `top` is the directory whose `holders` lists it."""
     force(top + "/holders", os.lstat(path).st_ino | LOCKFILE)
 
 
 def poll_loss(fd, timeout_ms):
-    """Returns the events of a poll(2) that asks for none, and so reports only a loss."""
+    """Polls with an empty event mask, so that only the loss of the lock is reported. Returns the events, or 0."""
     poll = select.poll()
     poll.register(fd, 0)
     events = poll.poll(timeout_ms)
@@ -934,14 +955,14 @@ def flock_file(path, operation):
 
 
 def make_unlimited(path):
-    """A lock in which every user can claim, and each name is locked by itself."""
+    """Creates a world-writable lock without a limit, in which each file name is an independent lock."""
     if not os.path.isdir(path):
         os.mkdir(path)
         os.chmod(path, 0o1777)
         put(path + "/.limit", "unlimited\n")
 
 
-# What an agent can do beside what `os` can. A test may add to it before it makes its agents.
+# The functions that an agent can call in addition to those of `os`. A test may add more before it creates its agents.
 AGENT_CALLS = {
     "acquire": acquire, "cat": cat, "flock": flock, "flock_file": flock_file, "force": force,
     "in_thread": in_thread, "lease_of": lease_of, "lock_range": lock_range,
@@ -951,13 +972,15 @@ AGENT_CALLS = {
 }
 
 
-# ---- settings of the machine
+# ---- sysctls
 
 
 class setting:
     """
-    Sets a value under /proc/sys for the time of a `with`. run_test runs a file that uses this alone.
-    Tests of other builds that change the same setting wait meanwhile.
+    A context manager that changes a sysctl and restores it afterwards.
+
+    run_test runs no other test of real daemons alongside a file that uses this class. A flock on the sysctl
+    also keeps out the tests of other builds that want to change it.
     """
 
     def __init__(self, name, value):
@@ -982,13 +1005,13 @@ class setting:
         self.lock.close()
 
 
-# ---- the course of a test
+# ---- running a test and cleaning up
 
 
 def _end_processes():
     """
-    Kills all processes but the janitor and the test. They are stopped first, since a supervisor and its
-    worker replace each other. A timeout raises no exception, because the rest of the clean-up must follow.
+    Kills all processes except the janitor and the test. They are suspended first, because a supervisor and
+    its worker would restart each other. A timeout is ignored, so that the rest of the clean-up still runs.
     """
     if _test_pid is None:
         raise RuntimeError("outside of main(), this would kill every process of the machine")
@@ -1004,7 +1027,7 @@ def _end_processes():
 
 
 def _state(pid):
-    """The letter that ps(1) shows. A process that is gone counts as a zombie."""
+    """Returns the state letter that ps(1) shows. A process that no longer exists counts as a zombie."""
     try:
         with open("/proc/%d/stat" % pid) as file:
             return file.read().rpartition(")")[2].split()[0]
@@ -1030,7 +1053,7 @@ def _remove_all():
     shutil.rmtree(_base, ignore_errors=True)
 
 
-# A line of a daemon's log with one of these texts is no crash, since the test has provoked it.
+# A test that crashes a daemon on purpose adds part of the log message here, so that it does not count as a failure.
 expected_crashes = []
 
 
@@ -1052,8 +1075,8 @@ def _show_logs():
 
 def _wait_for_child(child, timeout_s):
     """
-    Returns the child's exit code, or None at the timeout. Meanwhile it collects orphans, and turns
-    every request to stop, such as Ctrl-C, into a SIGTERM for the child.
+    Returns the child's exit code, or None at the timeout. While it waits, it reaps orphans, and forwards
+    SIGINT, SIGTERM and SIGHUP to the child as SIGTERM.
     """
     signals = {signal.SIGCHLD, signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
     signal.pthread_sigmask(signal.SIG_BLOCK, signals)
@@ -1070,7 +1093,10 @@ def _wait_for_child(child, timeout_s):
 
 
 def _enter_namespaces():
-    """Returns in process 1 of new PID and mount namespaces. The caller stays outside, and exits as that process does."""
+    """
+    Forks into new PID and mount namespaces, and returns in the child, which is PID 1 there. The parent waits
+    for the child and exits with the same status.
+    """
     caller_pid = os.getpid()
     if _libc.unshare(CLONE_NEWPID) != 0:
         print("Bail out! cannot create a PID namespace, which needs root: " + os.strerror(ctypes.get_errno()))
@@ -1085,7 +1111,8 @@ def _enter_namespaces():
     check_libc(_libc.unshare(CLONE_NEWNS))
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     subprocess.run(["mount", "-t", "proc", "proc", "/proc"], check=True)
-    # If the machine runs lockfs, the tool must not find those mounts, nor may our copies keep them alive.
+    # The machine may run lockfs itself. Remove this namespace's copies of those mounts, so that the tool does
+    # not find them and the test does not keep them alive.
     run(["umount", "-lci", "--all", "--types", "fuse.lockfs"])
     # The next process is the test. It gets the caller's PID, which no other running test has, so that
     # it can derive addresses and ports from it.
@@ -1114,7 +1141,7 @@ def _janitor(limit_s):
 
 
 def loop_device(path, size_mib):
-    """A loop device on a new file of that size."""
+    """Creates a file of this size, attaches it to a loop device, and returns the path of the device."""
     with open(path, "wb") as file:
         file.truncate(size_mib << 20)
     device = run(["losetup", "--find", "--show", path]).stdout.strip()
@@ -1127,7 +1154,7 @@ _at_end = []
 
 
 def at_end(call):
-    """Registers a function to be called when the test is over, before its daemons are ended."""
+    """Registers a function to be called at the end of the test or its current part, before the daemons are stopped."""
     _at_end.append(call)
 
 
@@ -1166,7 +1193,7 @@ def separately(*parts):
 
 
 def for_all_users(program):
-    """A copy of a program that every user can run: the repository may lie in a private folder."""
+    """Returns a copy of the program that every user can run, since the repository may be in a private directory."""
     copy = os.path.join(_base, os.path.basename(program))
     if not os.path.exists(copy):
         shutil.copy(program, copy)
@@ -1174,7 +1201,7 @@ def for_all_users(program):
 
 
 def main_without_daemons(body):
-    """Like main(), for a test that only computes. `make check` runs such a test even where it cannot mount."""
+    """Like main(), for a test that starts no daemon. `make check` runs such a test even where it cannot mount."""
     body()
     print("1..%d" % _count, flush=True)
     sys.exit(1 if _failed else 0)
@@ -1182,8 +1209,8 @@ def main_without_daemons(body):
 
 def main(body, limit_s=240, old=0):
     """
-    Runs the test `body`, which calls ok() and its like. The last call of a script. `old` is the
-    age of its clusters, unless the environment has OLD.
+    Runs the function `body` as a test, cleans up, and exits. The test fails if it takes more than `limit_s`
+    seconds. `old` is the simulated age of its clusters, which the environment variable OLD overrides.
     """
     global SLOW, _base, _old, _test_pid
     if not os.path.exists(LOCKFSD):

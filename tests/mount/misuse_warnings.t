@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The daemon warns about programs that use a lock directory as an ordinary directory."""
+"""Tests that the daemon warns about programs that use a lock directory as an ordinary directory."""
 
 import os
 
@@ -50,7 +50,7 @@ def proper_use(node):
 
 
 def test():
-    """A program that takes a lock for a folder: the log says so, and names the directory for files."""
+    """Makes each mistake once. The log must describe it, and suggest the directory `files`."""
     for lock, words, act in (
             ("written", "discarded its content", lambda lock: t.shell("set -C; echo data >%s/x" % lock)),
             ("subshell", "discarded its content", lambda lock: t.shell("(set -C; echo $$ >%s/job.lock)" % lock)),

@@ -12,7 +12,7 @@ import lockfs_test as t
 
 
 def ask(port, path, method="GET", timeout_s=30):
-    """The status of the answer, and its text."""
+    """Sends an HTTP request, and returns the status and the body of the response."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
     try:
         connection.request(method, path)
@@ -44,7 +44,7 @@ def connect(port):
 
 
 def bad_clients(node, port):
-    """They send nothing, half a request, or too much, and read no answer."""
+    """Some clients send nothing, some half a request, and some too much. None of them reads a response."""
     before = int(node.status("VmRSS").split()[0])
     clients = [connect(port) for _ in range(12)]
     for client in clients[::3]:
@@ -75,8 +75,8 @@ def stopping(node, port):
 
 
 def metrics_server():
-    """--metrics-listen: /metrics and /healthz over HTTP, which no client can use against the locks."""
-    port = 10000 + os.getpid() % 20000  # none that connections get, which come and go
+    """--metrics-listen serves /metrics and /healthz, and misbehaving HTTP clients do not affect locking."""
+    port = 10000 + os.getpid() % 20000  # below the range of ephemeral ports
     node = t.Node("--metrics-listen", str(port)).start().make_unlimited()
     answers(node, port)
     bad_clients(node, port)
@@ -99,7 +99,7 @@ def as_json():
     serves = next(line for line in lines if " serves " in line["message"])
     t.same((serves["level"], serves["priority"]), ("info", 6), "a JSON line has the priority of syslog")
     t.ok(datetime.datetime.fromisoformat(serves["time"]).tzinfo, "a JSON line has a time with its zone")
-    t.ok('/a"b\\\\c\\x0aä.mnt' in serves["message"], "odd names read as they do in text")
+    t.ok('/a"b\\\\c\\x0aä.mnt' in serves["message"], "unusual names are escaped in JSON as in the text format")
     t.same(t.start_refused(node, "--log-format", "xml").returncode, t.EXIT_USAGE, "an unknown --log-format is refused")
 
 
@@ -113,7 +113,7 @@ def to_journal(log_format, beginning):
     node.stop()
     lines = node.log().splitlines()
     t.same({line[:3] for line in lines} - {"<3>"}, {"<6>", "<4>"},
-           log_format + ": the journal is told priorities")
+           log_format + ": lines for the journal begin with their priority")
     t.ok(any(line.startswith("<4>" + beginning) for line in lines),
          "the message follows its priority for the journal directly")
 

@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""The installers and the daemon refuse data from releases before 0.11.0, and leave it unchanged.
-tests/cluster/last_release.t checks the same with the real programs of the last release."""
+"""Tests that the installers and the daemon refuse data from releases before 0.11.0, and leave it unchanged.
+
+The test fakes old data by changing the format number in the file `cluster`. tests/cluster/last_release.t uses
+the real programs of the last release.
+"""
 
 import os
 import shutil

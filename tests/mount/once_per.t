@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""`lockfs run --once-per` and `--record`: attempts, outages, time zones, and waiters whose period ends."""
+"""Tests `lockfs run --once-per` and `--record`: attempts, outages, time zones, and waiters whose period ends.
+
+A preloaded library shifts the tool's wall clock, so that one node can stand for several machines on different
+days.
+"""
 
 import calendar
 import errno
@@ -16,13 +20,13 @@ import lockfs_test as t
 LOCKFS = t.BUILD + "/lockfs"
 DAILY = ("--attempts", "2", "--once-per", "day")
 DAY = ("--pause", "0", *DAILY)
-# Fails in its first attempt.
+# A command that succeeds only at its second attempt.
 SECOND = ("sh", "-c", "echo $LOCKFS_ATTEMPT; [ $LOCKFS_ATTEMPT = 2 ]")
 NOON = "2020-06-10 12:00:00"
 
 
 class Machine:
-    """The environment of a machine with a wall clock, in UTC, and a time zone of its own."""
+    """Runs `lockfs run` as if on a machine with its own wall clock and time zone. Times are given in UTC."""
 
     def __init__(self, now=NOON, zone="UTC", **variables):
         self.clock = "%s/clock%d" % (t.base(), time.monotonic_ns())
@@ -39,7 +43,7 @@ class Machine:
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def hold(self, *words):
-        """A run that lasts until finish() gives it its exit status."""
+        """Starts a run whose command waits until finish() sends it an exit status."""
         process = self.start(*words, "sh", "-c", "trap 'exit 0' TERM; echo; read status; exit $status",
                              stdin=subprocess.PIPE)
         process.stdout.readline()
@@ -50,19 +54,19 @@ class Machine:
 
 
 def finish(process, status=None):
-    """The exit status and the output."""
+    """Waits for a run, and returns its exit status and output. A run from hold() needs the `status` to exit with."""
     if status is None:
         process.wait(60 * t.SLOW)
     said = process.communicate(status, timeout=60 * t.SLOW)[0]
     return process.returncode, said
 
 
-def says(result, code, words, label):
+def check_result(result, code, words, label):
     t.same((result[0], words if words in result[1] else result[1]), (code, words), label)
 
 
 def ends(node, name):
-    """How the recorded runs of a job have ended."""
+    """Returns how each recorded run of the job has ended."""
     found, path = [], None
     for line in t.cat(node.path(".lockfs", "jobs")).splitlines():
         fields = json.loads(line)
@@ -90,11 +94,11 @@ def expression(node):
          "the job remembers a long expression")
     t.same(run("2020-06-15 04:00:00", "0 3 * * 1-5"), (75, ""), "another spelling is the same schedule")
     t.ok(weekdays in run("2020-06-15 04:00:00", "0 3 * * *")[1], "another schedule on the same lock is reported")
-    says(Machine().run("--once-per", "30", "3", "*", "*", "*", node.path("bare.lock"), "--", "true"), 69, "needs quotes",
-         "an expression without quotes gets a hint")
-    says(run(NOON, "0 24 * * *"), 64, "in the hour, '24'", "a wrong expression is refused with its field")
-    says(Machine(zone="Europe/Berlin").run("--once-per", "* 2 25-31 3 */7", node.path("never.lock"), "true"), 64,
-         "never due", "an hour that summer time always skips is refused")
+    check_result(Machine().run("--once-per", "30", "3", "*", "*", "*", node.path("bare.lock"), "--", "true"), 69, "needs quotes",
+                 "an expression without quotes gets a hint")
+    check_result(run(NOON, "0 24 * * *"), 64, "in the hour, '24'", "a wrong expression is refused with its field")
+    check_result(Machine(zone="Europe/Berlin").run("--once-per", "* 2 25-31 3 */7", node.path("never.lock"), "true"), 64,
+                 "never due", "an hour that summer time always skips is refused")
 
 
 def once(node):
@@ -107,15 +111,15 @@ def once(node):
         t.same(ends(node, name), ["exit 1", "exit 0"], name + ": both runs are recorded")
     job = (*DAY, node.path("file.lock"))
     holder = t.flock_file(job[-1], t.EXCLUSIVE)
-    says(machine.run("--verbose", "-E", "0", *job, *SECOND), 0, "already done",
-         "the name is a file for flock, and a job that is done does not wait for it")
+    check_result(machine.run("--verbose", "-E", "0", *job, *SECOND), 0, "already done",
+                 "a job that is done does not wait for a flock on its file")
     os.close(holder)
     os.unlink(job[-1])
     t.same(machine.run(*job, *SECOND), (75, ""), "the record outlasts the file")
     t.same(Machine("2020-06-11 00:00:00").run(*job, *SECOND), (0, "1\n2\n"), "the job runs again on the next day")
     t.same(machine.run(*job, *SECOND), (75, ""), "a machine whose clock is behind still finds its day done")
     crowd = [machine.start(*DAY, node.path("crowd"), "echo", "ran") for _ in range(6)]
-    t.same(sorted(map(finish, crowd)), [(0, "ran\n")] + [(75, "")] * 5, "of six at once, one runs")
+    t.same(sorted(map(finish, crowd)), [(0, "ran\n")] + [(75, "")] * 5, "of six simultaneous starts, only one runs the job")
 
 
 def names(node):
@@ -129,24 +133,24 @@ def names(node):
     os.close(holder)
     finish(first)
     for name, result in (("has waited", finish(second)), ("comes later", machine.run(*DAY, node.path("db"), "echo"))):
-        says(result, 76, "'true'", "another command that %s is not skipped silently" % name)
+        check_result(result, 76, "'true'", "another command that %s is not skipped silently" % name)
     machine.run("--once-per", "hour", node.path("rotate"), "true")
-    says(machine.run(*DAY, node.path("rotate"), "true"), 76, "once per hour",
-         "a job with another period is not skipped silently")
+    check_result(machine.run(*DAY, node.path("rotate"), "true"), 76, "once per hour",
+                 "a job with another period is not skipped silently")
 
     os.mkdir(node.path("app"))
     machine.run(*DAY, node.path("app", "a.lock"), "true")
-    says(machine.run("-E", "0", *DAY, node.path("app", "b.lock"), "true"), 76, "are one lock",
-         "the same command under another name in a lock's directory is not skipped silently")
+    check_result(machine.run("-E", "0", *DAY, node.path("app", "b.lock"), "true"), 76, "are one lock",
+                 "the same command under another name in a lock's directory is not skipped silently")
     machine.run(*DAY, node.path("arguments"), "true", "secret")
     result = machine.run(*DAY, node.path("arguments"), "true", "other")
-    says(result, 76, "--label", "a command with other arguments is not skipped silently")
+    check_result(result, 76, "--label", "a command with other arguments is not skipped silently")
     t.ok("secret" not in result[1] + node.cat(".lockfs", "jobs"), "the arguments of a job are not shown")
     t.same([machine.run("--label", "x", *DAY, node.path("labelled"), "true", word)[0] for word in "ab"], [0, 75],
            "--label makes one job of commands with different arguments")
 
     os.link(node.path("rotate"), node.path("alias"))
-    says(machine.run(*DAY, node.path("alias"), "true"), 66, "hard link", "a hard link does not inherit another job's success")
+    check_result(machine.run(*DAY, node.path("alias"), "true"), 66, "hard link", "a hard link does not inherit another job's success")
 
     if os.geteuid() == 0:
         os.mkdir(t.base() + "/volume")
@@ -163,19 +167,19 @@ def unreadable_record(node):
         return machine
     job = (*DAY, node.path("unreadable"))
     first = Machine().hold(*job)
-    says(machine_that_reads(1).run("--try", *job, "true"), 69, "record cannot be read",
-         "a start that is refused the lock fails if it cannot read the record")
+    check_result(machine_that_reads(1).run("--try", *job, "true"), 69, "record cannot be read",
+                 "a start that is refused the lock fails if it cannot read the record")
     second = machine_that_reads(1).start(*job, "true")
     await_waiters(node, 1)
     finish(first, "0")
-    says(finish(second), 69, "record cannot be read",
-         "a start that has waited does not take another job for its own if it cannot read the record")
-    says(machine_that_reads(1).run(*job, "true"), 76, "a different command", "one read of the record tells that a job is done")
+    check_result(finish(second), 69, "record cannot be read",
+                 "a start that has waited does not take another job for its own if it cannot read the record")
+    check_result(machine_that_reads(1).run(*job, "true"), 76, "a different command", "one read of the record tells that a job is done")
 
 
 def early(node):
     result = Machine("2020-06-10 23:59:58").run("--timeout", "1s", *DAY, node.path("early"), "date", "+%d")
-    t.same(result, (0, "11\n"), "a start that counts for the next period waits for it, apart from --timeout")
+    t.same(result, (0, "11\n"), "a start just before the next period waits for it, regardless of --timeout")
 
 
 def attempts(node):
@@ -183,7 +187,7 @@ def attempts(node):
     job = (*DAY, node.path("failing"))
     crowd = sorted(map(finish, [machine.start(*job, "false") for _ in range(4)]))
     t.same((crowd[0][0], crowd[2][0], ends(node, "failing")), (1, 76, ["exit 1"] * 2), "a failing job gets two attempts")
-    says(crowd[-1], 76, "all attempts have failed", "later runs say that the attempts are used up")
+    check_result(crowd[-1], 76, "all attempts have failed", "later runs say that the attempts are used up")
     t.same(machine.run("-E", "0", *job, "true")[0], 76, "-E does not hide that the attempts are used up")
     t.same(machine.run(*DAY, "--attempts", "3", job[-1], "true"), (0, ""), "--attempts 3 gives a failed job another attempt")
 
@@ -248,7 +252,7 @@ def catching_up(node):
         t.same((code, "counts for the period from " + day in said, said.split()[-1]), (0, True, day),
                "--by-hand counts for the period that has %s, and says so" % name)
         t.same(Machine(by_hand_at + " 23:00:00").run(*job, "echo", "ran"), (0, "ran\n"),
-               "the regular run follows the one for a period that has " + name)
+               "the regular run still happens after catching up on a period that has " + name)
 
 
 def pool(node):
@@ -274,7 +278,7 @@ def no_repeat(node):
            "a command that does not exist is not repeated")
     result = machine.run(*DAY, node.path("left"), "-c", "sleep 1000 >/dev/null 2>&1 & echo $!; exit 1")
     os.kill(int(result[1].split()[0]), signal.SIGKILL)
-    says(result, 1, "processes of the failed attempt", "a command is not repeated beside what it has left running")
+    check_result(result, 1, "processes of the failed attempt", "a command is not repeated beside what it has left running")
 
     def run_with_pipe(name, text):
         reader, writer = os.pipe()
@@ -284,12 +288,12 @@ def no_repeat(node):
             return machine.run(*DAY, node.path(name), "-c", "echo $(cat); false", stdin=pipe)
 
     t.same(run_with_pipe("cron", b""), (1, "\n\n"), "a command with cron's empty pipe is repeated")
-    says(run_with_pipe("piped", b"x"), 1, "standard input", "a command that has consumed its input is not repeated")
+    check_result(run_with_pipe("piped", b"x"), 1, "standard input", "a command that has consumed its input is not repeated")
     with open(machine.clock) as file:
         t.same(machine.run(*DAY, node.path("file"), "-c", "cat; false", stdin=file), (1, t.cat(machine.clock) * 2),
                "a repeated command reads a file from the same place")
     job = (*DAY, "--attempts", "1")
-    says(machine.run(*job, node.path("own75"), "-c", "exit 75"), 76, "status 75", "a command's 75 is not passed on")
+    check_result(machine.run(*job, node.path("own75"), "-c", "exit 75"), 76, "status 75", "a command's 75 is not passed on")
     t.same(machine.run("-E", "0", *job, node.path("free75"), "-c", "exit 75"), (75, ""), "with -E a command may exit with 75")
 
 
@@ -302,12 +306,12 @@ def operators(node):
     waiter = machine.start(*DAY, lock, *hold)
     await_waiters(node, 1)
     t.run([LOCKFS, "break", lock])
-    says(finish(waiter), 76, "lockfs break", "a run that an operator has broken is not taken over")
+    check_result(finish(waiter), 76, "lockfs break", "a run that an operator has broken is not taken over")
     t.same((finish(first)[0], ends(node, "broken")), (70, ["lock_lost"]), "a broken run is not repeated on its machine")
     t.same(machine.run("--by-hand", lock, "true"), (0, ""), "--by-hand runs a broken job, in the period of its record")
     t.same(machine.run(*DAY, lock, *hold), (75, ""), "a run by hand counts for its period, and is not taken for another job")
-    says(machine.run("--by-hand", lock, "true"), 75, "already done", "--by-hand says that the period is done")
-    says(machine.run("--by-hand", node.path("unknown"), "true"), 66, "--once-per", "--by-hand needs a period for a new job")
+    check_result(machine.run("--by-hand", lock, "true"), 75, "already done", "--by-hand says that the period is done")
+    check_result(machine.run("--by-hand", node.path("unknown"), "true"), 66, "--once-per", "--by-hand needs a period for a new job")
 
     show = ("-c", "echo ${LOCKFS_LAST_SUCCESS-none}")
     t.same(Machine(LOCKFS_LAST_SUCCESS="1").run(*DAY, node.path("latest"), *show), (0, "none\n"),
@@ -336,24 +340,24 @@ def other_holders(node):
     machine = Machine()
     job = ("--try", *DAY, node.path("held"))
     holder = t.flock_file(job[-1], t.EXCLUSIVE)
-    says(machine.run(*job, "true"), 76, "not by a run of this job", "--try does not take any holder for the job")
+    check_result(machine.run(*job, "true"), 76, "not by a run of this job", "--try does not take any holder for the job")
     os.close(holder)
     first = machine.hold(*job)
-    says(machine.run(*job, "true"), 76, "is running", "--try does not take another job's run for its own")
+    check_result(machine.run(*job, "true"), 76, "is running", "--try does not take another job's run for its own")
     finish(first, "0")
     crowd = [machine.start("--try", *DAY, node.path("racing"), "true") for _ in range(8)]
-    t.same(sorted(map(finish, crowd)), [(0, "")] + [(75, "")] * 7, "of eight at once with --try, none raises an alarm")
+    t.same(sorted(map(finish, crowd)), [(0, "")] + [(75, "")] * 7, "of eight simultaneous starts with --try, one runs and the others exit silently")
 
 
 def outages(_):
     machine = Machine()
     node = t.Node("--drain-timeout", "0").start()
     job = ("--label", "x", *DAY, node.path("outage"))
-    says(machine.run(*DAY, t.base() + "/typo.lock", "true"), 69, "not on a lockfs", "a mistyped path fails at once")
+    check_result(machine.run(*DAY, t.base() + "/typo.lock", "true"), 69, "not on a lockfs", "a mistyped path fails at once")
     first = machine.start(*job, "-c", "echo; [ $LOCKFS_ATTEMPT = 2 ] || exec sleep 1000")
     first.stdout.readline()
     node.stop()
-    says(machine.run("--try", *job, "true"), 69, "not running", "--try does not wait for a daemon")
+    check_result(machine.run("--try", *job, "true"), 69, "not running", "--try does not wait for a daemon")
     waiter = machine.start("--verbose", *DAY, node.path("down"), "echo", "ran")
     typo = machine.start("--verbose", *DAY, node.path("typo", "down"), "true")
     t.ok(all("retrying" in run.stdout.readline() for run in (waiter, typo)), "a start waits while no daemon runs")
@@ -364,7 +368,10 @@ def outages(_):
 
 
 def outage_at_each_call(node):
-    """The daemon may end between any two calls of a start. Here strace makes one call fail as if it had."""
+    """
+    The daemon may exit between any two system calls of `lockfs run`. strace simulates that by failing each
+    call in turn.
+    """
     node_path = node.path("files", "interrupted")
     paths = [word for path in (node.path(), node.path("files"), node_path) for word in ("-P", path)]
     calls, wrong = 0, []
@@ -384,7 +391,7 @@ def outage_at_each_call(node):
             if not said and "INJECTED" not in t.cat(trace):
                 break
             calls += 1
-            # With 70, the call came after the grant, and each attempt has lost its lock.
+            # Status 70 means that the call came after the grant, so that each attempt lost its lock.
             if "retrying" not in said and start.returncode not in (0, 70):
                 wrong.append((call, number, start.returncode, said))
     t.same((calls > 4, wrong), (True, []), "a start goes on whichever of its calls finds the daemon gone")
@@ -415,12 +422,12 @@ def zones(node):
     east.set("2020-06-11 08:00:00")
     t.same(east.run(*job, "-c", "echo $TZ"), (0, "Asia/Tokyo\n"),
            "the next day begins in the job's zone, and the command keeps its own TZ")
-    says(Machine(now, TZDIR=t.base()).run(*job, "true"), 69, "tzdata", "a machine without the job's zone refuses")
+    check_result(Machine(now, TZDIR=t.base()).run(*job, "true"), 69, "tzdata", "a machine without the job's zone refuses")
     east.set("2020-06-12 08:00:00")
     east.run("--time-zone", "Europe/Berlin", *job, "true")
-    says(east.run("--verbose", *job, "true"), 75, "2020-06-12 00:00:00 CEST", "--time-zone replaces the job's zone")
-    says(Machine(zone="Europe/Berlinn").run(*DAY, node.path("typo"), "true"), 69, "--time-zone",
-         "an unknown TZ is not taken for UTC")
+    check_result(east.run("--verbose", *job, "true"), 75, "2020-06-12 00:00:00 CEST", "--time-zone replaces the job's zone")
+    check_result(Machine(zone="Europe/Berlinn").run(*DAY, node.path("typo"), "true"), 69, "--time-zone",
+                 "an unknown TZ is not taken for UTC")
 
 
 def zone_of_cron(node):
@@ -430,7 +437,7 @@ def zone_of_cron(node):
     machine = Machine(zone="ODD-3:20")
     job = ("--once-per", fields, node.path("elsewhere"), "true")
     for code in (0, 75):
-        says(machine.run(*job), code, "--time-zone", "a start that is due only in this machine's zone warns, with %d" % code)
+        check_result(machine.run(*job), code, "--time-zone", "a start that is due only in this machine's zone warns, with %d" % code)
     machine.set("2020-06-10 12:30:00")
     t.same(machine.run(*job), (75, ""), "a start that is due in neither zone does not warn")
     t.same(Machine().run("--time-zone", "Asia/Kathmandu", *job[:2], node.path("chosen"), "true"), (0, ""),
@@ -458,8 +465,8 @@ def periods_end(node):
     later = machine.start(*job, "echo", "ran")
     t.same(finish(waiter), (75, ""), "a waiter leaves silently when a start of a later period takes its place")
     machine.set("2020-06-12 00:00:00")
-    says(finish(later), 76, "was over before the lock was free",
-         "a waiter behind an earlier period's run reports that its period is over")
+    check_result(finish(later), 76, "was over before the lock was free",
+                 "a waiter behind an earlier period's run reports that its period is over")
     await_waiters(node, 0)
     waiter = machine.start(*job, "echo", "ran")
     await_waiters(node, 1)
@@ -476,13 +483,13 @@ def periods_end(node):
     t.same(finish(waiter)[0], 69, "--retry-every ends with the period, too")
 
 
-def wrong_dates(node):
-    says(Machine("2200-01-01 12:00:00").run(*DAY, node.path("ahead"), "true"), 76, "clock",
-         "a period that has not come is refused")
+def wrong_clocks(node):
+    check_result(Machine("2200-01-01 12:00:00").run(*DAY, node.path("ahead"), "true"), 76, "clock",
+                 "a period that has not come is refused")
     Machine("9999-12-31 23:59:60").run("--record", node.path("absurd"), "true")
     # The status of `jobs` is 1, because the jobs of 2020 are overdue.
     t.same([t.run([LOCKFS, command, "--mount", node.mount]).returncode for command in ("jobs", "log")], [1, 0],
-           "a run with an absurd date spoils no report")
+           "a run with an absurd clock does not break `jobs` or `log`")
 
     machine = Machine("2020-06-11 03:00:00")
     alone = t.Node(environment=dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=machine.clock)).start()
@@ -491,7 +498,7 @@ def wrong_dates(node):
     machine.set(NOON)
     machine.run(*job)
     machine.set("2020-06-11 03:00:00")
-    says(machine.run("-E", "0", *job), 76, "a clock was wrong", "a day that the only voter has run early is not skipped silently")
+    check_result(machine.run("-E", "0", *job), 76, "a clock was wrong", "a day that the only voter has run early is not skipped silently")
 
 
 def ticks_of(process):
@@ -519,8 +526,8 @@ def usage(node):
     for words in (("--attempts", "2"), ("--pause", "1s"), ("--time-zone", "UTC"), ("--once-per", "fortnight"), ("--shared", *DAY),
                   ("--slots", "2", *DAY), *(("--attempts", number, *DAY) for number in ("0", "-1", "1.5", "4294967297")),
                   *(("--time-zone", zone, *DAY) for zone in ("", "Berlin", "UTC+2", "Europe", "../../../etc/passwd"))):
-        says(Machine().run(*words, node.path("usage"), "true"), 64, words[0],
-             "wrong usage exits with 64: " + " ".join(words))
+        check_result(Machine().run(*words, node.path("usage"), "true"), 64, words[0],
+                     "wrong usage exits with 64: " + " ".join(words))
 
 
 def synonyms(node):
@@ -534,7 +541,7 @@ def synonyms(node):
 def test():
     node = t.Node().start()
     for part in (once, expression, names, unreadable_record, early, attempts, pauses, catching_up, pool, no_repeat, operators,
-                 other_holders, outages, outage_at_each_call, record, zones, zone_of_cron, periods_end, wrong_dates, idle,
+                 other_holders, outages, outage_at_each_call, record, zones, zone_of_cron, periods_end, wrong_clocks, idle,
                  usage, synonyms):
         t.note(part.__name__)
         part(node)

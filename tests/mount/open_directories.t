@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""Directories can be opened, but flock on one is never granted by the kernel, where it would hold on this machine
-only. This stays true whichever process of lockfs dies.
+"""Tests that directories can be opened, but that the kernel never grants flock on one.
+
+FUSE does not forward flock on a directory, so such a lock would hold on one machine only. A process called
+the flock blocker prevents that by holding its own flock on each open directory. The test kills each process
+of lockfs in turn, and checks that flock is still refused.
 """
 
 import contextlib
@@ -16,8 +19,8 @@ DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
 NOBODY = 65534
 
 
-def keepers(node):
-    """The flock blocker that works, and then its twin."""
+def blockers(node):
+    """Returns the PIDs of the active flock blocker and its standby, in that order."""
     parents = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         if t.outcome(t.cat, "/proc/%s/cmdline" % name) == "lockfs-block\0" and \
@@ -26,13 +29,13 @@ def keepers(node):
     return sorted(parents, key=lambda pid: any(parents[pid] == [str(other)] for other in parents))
 
 
-def both_keepers(node, without=None):
-    return t.wait_until(lambda: len(found := keepers(node)) == 2 and without not in found and found)
+def both_blockers(node, without=None):
+    return t.wait_until(lambda: len(found := blockers(node)) == 2 and without not in found and found)
 
 
 @contextlib.contextmanager
-def stopped_keeper(node):
-    pid = both_keepers(node)[0]
+def suspended_blocker(node):
+    pid = both_blockers(node)[0]
     t.suspend(pid)
     try:
         yield
@@ -41,7 +44,7 @@ def stopped_keeper(node):
 
 
 def kernel_locks(device):
-    """The lines of /proc/locks about a mount."""
+    """Returns the lines of /proc/locks that belong to the mount with this device number."""
     return [line for line in t.cat("/proc/locks").splitlines()
             if " %02x:%02x:" % (os.major(device), os.minor(device)) in line]
 
@@ -117,15 +120,15 @@ def deaths(node):
         t.same((try_flock(node.path("files")), try_flock(node.path("job")), waits(waiter)),
                ("EAGAIN", "EAGAIN", True), "old and new blocking flocks are in place after " + what)
 
-    for which, name in ((0, "the flock blocker"), (0, "its successor"), (1, "the twin"), (0, "the third one")):
-        victim = both_keepers(node)[which]
+    for which, name in ((0, "the flock blocker"), (0, "its successor"), (1, "the standby"), (0, "the third one")):
+        victim = both_blockers(node)[which]
         os.kill(victim, signal.SIGKILL)
-        both_keepers(node, without=victim)
+        both_blockers(node, without=victim)
         survives("the death of " + name)
-    before = both_keepers(node)
+    before = both_blockers(node)
     for pid in before:
         os.kill(pid, signal.SIGTERM)
-    with stopped_keeper(node):
+    with suspended_blocker(node):
         opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
         t.ok(not opener.ready(0.2), "a directory does not open before its blocking flock is in place")
         os.kill(node.worker_pid(), signal.SIGKILL)
@@ -133,7 +136,7 @@ def deaths(node):
     t.fails("EAGAIN", "flock after an open that a live restart has interrupted", opener.flock, opener.finish(),
             t.EXCLUSIVE | fcntl.LOCK_NB)
     survives("the death of the worker")
-    t.same(keepers(node), before, "the flock blocker outlives the worker, and SIGTERM")
+    t.same(blockers(node), before, "the flock blocker outlives the worker, and SIGTERM")
     opener.kill()
     t.ok(t.comes_true(lambda: len(kernel_locks(waiter.device)) == 2), "the next worker drops an old blocking flock")
     node.process.kill()
@@ -145,12 +148,12 @@ def deaths(node):
 
 
 def outlives(node, waiter, what):
-    victim = both_keepers(node)[0]
+    victim = both_blockers(node)[0]
     os.kill(victim, signal.SIGKILL)
-    t.ok(both_keepers(node, without=victim) and not waiter.ready(0.5),
+    t.ok(both_blockers(node, without=victim) and not waiter.ready(0.5),
          "flock still waits after %s and the death of a flock blocker" % what)
     waiter.kill()
-    t.ok(t.comes_true(lambda: not keepers(node)), "after %s, the flock blocker ends with the last waiter" % what)
+    t.ok(t.comes_true(lambda: not blockers(node)), "after %s, the flock blocker ends with the last waiter" % what)
 
 
 def ends():
@@ -161,17 +164,17 @@ def ends():
 
     node = t.Node().start()
     fd = os.open(node.mount, DIRECTORY)
-    pids = both_keepers(node)
+    pids = both_blockers(node)
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in reversed(pids):
             os.kill(pid, number)
-    t.ok(node.wait_for_log("the flock blocker exited while directories were open"), "the log tells of the loss of both")
+    t.ok(node.wait_for_log("the flock blocker exited while directories were open"), "the log reports the loss of both flock blockers")
     os.listdir(node.path("files"))
-    t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
-    with stopped_keeper(node):
+    t.fails("EAGAIN", "flock of a directory that was open when both flock blockers died", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
+    with suspended_blocker(node):
         os.close(fd)
         t.same(t.run(["umount", node.mount]).returncode, 0, "a blocking flock does not make the mount busy")
-    t.ok(node.wait() is not None and t.comes_true(lambda: not keepers(node)), "all processes end after umount")
+    t.ok(node.wait() is not None and t.comes_true(lambda: not blockers(node)), "all processes end after umount")
 
 
 class Restricted(t.Node):
@@ -190,7 +193,7 @@ def without_blocker():
     t.ok(node.wait_for_log("cannot block it: lockfsd lacks CAP_DAC_READ_SEARCH"), "the log says what is missing")
     t.ok("flock of a directory is granted locally" in doctor(node), "the doctor warns that there are no blocking flocks")
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
-           "without blocking flocks, mkdir -p finds its way back")
+           "without blocking flocks, mkdir -p can return to its working directory")
 
     node = Restricted(t.BUILD + "/tests/mount/helpers/refuse", "open_by_handle_at", "1").start()
     said = doctor(node)
@@ -208,14 +211,14 @@ def without_blocker():
     t.ok(node.wait_for_log("cannot block flock on them: Too many open files"), "the log says that descriptors are short")
     for fd in fds:
         os.close(fd)
-    t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "blocking flocks return with the descriptors")
+    t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "flock is blocked again once descriptors are available")
 
 
 def many_locks():
     node = t.Node(environment=t.preload("endless_locks")).start()
     fd = os.open(node.mount, DIRECTORY)
-    keeper, _ = both_keepers(node)
-    t.wait_until(lambda: int(t.cat("/proc/%d/io" % keeper).split()[1]) > 1 << 19)  # it has begun with /proc/locks
+    blocker, _ = both_blockers(node)
+    t.wait_until(lambda: int(t.cat("/proc/%d/io" % blocker).split()[1]) > 1 << 19)  # it is reading /proc/locks
     t.same(t.outcome(try_flock, node.path("files")), "EAGAIN", "a long /proc/locks does not keep directories from opening")
     os.close(fd)
 
@@ -224,7 +227,7 @@ def main():
     t.expected_crashes.append("has died (Killed)")
     silent = t.Node().start()
     os.listdir(silent.mount)
-    with stopped_keeper(silent):
+    with suspended_blocker(silent):
         opener = t.Agent().begin("open", silent.mount, DIRECTORY)
         node = t.Node().start()
         programs(node)
@@ -234,7 +237,7 @@ def main():
         without_blocker()
         many_locks()
         t.fails("ETIMEDOUT", "an open while the flock blocker is stopped", opener.finish)
-    t.same(try_flock(silent.mount), "EAGAIN", "directories open again when it continues")
+    t.same(try_flock(silent.mount), "EAGAIN", "directories open again when the flock blocker resumes")
 
 
 t.main(main)

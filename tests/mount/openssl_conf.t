@@ -1,9 +1,12 @@
 #!/usr/bin/python3 -B
-"""The configuration of OpenSSL on a machine has no effect on lockfsd, however that is started."""
+"""Tests that lockfsd ignores the machine's OpenSSL configuration.
+
+Daemons start, join, reload and restore a backup while OPENSSL_CONF names a file that would break their TLS.
+"""
 
 import lockfs_test as t
 
-# Under the first no handshake succeeds. Under the second, that of FIPS, no algorithm exists.
+# With "level" every handshake would fail. With "fips" no algorithm would be available.
 CONFIGURATIONS = {
     "level": "ssl_conf = ssl\n[ssl]\nsystem_default = all\n[all]\nCipherString = DEFAULT@SECLEVEL=4\n",
     "fips": "providers = list\nalg_section = algorithms\n[list]\nfips = on\nbase = on\n[on]\nactivate = 1\n"
@@ -26,7 +29,7 @@ def under(name, port):
     first.start()
     second.spawn("--join", first.new_join_token("add", "--learner"))
     t.wait_until(lambda: second.is_up() or second.process.poll() is not None)
-    t.ok(locks(second), name + ": a machine invites, and another one joins")
+    t.ok(locks(second), name + ": a second node joins with a join token")
     t.same(first.member("rekey")[0], 0, name + ": the key can be changed")
     t.same(t.run([t.LOCKFSD, "--reload", str(first.process.pid)]).returncode, 0, name + ": the first reloads")
     second.stop()
@@ -36,7 +39,7 @@ def under(name, port):
     second.stop()
     first.stop()
     restored.start("--restore", backup, "--others-stopped")
-    t.ok(locks(restored) and restored.new_join_token(), name + ": a restored cluster locks and invites")
+    t.ok(locks(restored) and restored.new_join_token(), name + ": a restored cluster grants locks and issues join tokens")
 
 
 def test():

@@ -14,23 +14,23 @@ CLAIMS = 5000
 
 def shared_file(node, name):
     """
-    Returns a descriptor of O_EXCL, and a function that lists the pids with fcntl locks on it. The
-    kernel reports only the last close of such a descriptor, so those locks end only because the
-    daemon sees their process end.
+    Returns a descriptor opened with O_EXCL, and a function that lists the other processes with locks on it.
+    The kernel reports only the last close of such a descriptor, so the daemon must notice by itself when they
+    exit.
     """
     os.mkdir(node.path(name))
     return (t.acquire(node.path(name, "x")),
             lambda: sorted(set(t.pids(node.path(name, "holders"))) - {os.getpid()}))
 
 
-def make(agent, path):
-    """As a program does that closes at once."""
+def short_claim(agent, path):
+    """Acquires a claim and closes it at once."""
     fd = agent.acquire(path)
     agent.close(fd)
 
 
 def ends(node):
-    """The ways of a process to end."""
+    """An fcntl lock ends when its process exits or is killed, but not when a thread exits or the process calls exec."""
     fd, lockers = shared_file(node, "ends")
     code = ("import os,sys,threading\n"
             "def make():\n"
@@ -61,7 +61,7 @@ def ends(node):
         process.communicate(b"\n")
         t.ok(t.comes_true(lambda: not lockers()), "%s: the lock ends with its process" % how)
 
-    # A process that has ended and that nobody has waited for is an ended one.
+    # A zombie counts as exited.
     pid = os.fork()
     if pid == 0:
         os.lockf(fd, os.F_TLOCK, 0)
@@ -81,16 +81,16 @@ def wrong_idiom(node):
         return any("warning" in line and "idiom/%s:" % name in line
                    for line in node.log().splitlines())
 
-    # A warning that must not come would have come before one that was caused later.
-    def none(name, what):
+    # Warnings are logged in order. To show that one is absent, cause a later one and wait for that.
+    def check_no_warning(name, what):
         a = t.Agent()
-        make(a, node.path("idiom", "after-" + name))
+        short_claim(a, node.path("idiom", "after-" + name))
         t.ok(t.comes_true(lambda: warned("after-" + name)), "a later claim that is closed at once gets its warning")
         t.ok(not warned(name), what + ": no warning")
         a.kill()
 
     a = t.Agent()
-    make(a, node.path("idiom", "x"))
+    short_claim(a, node.path("idiom", "x"))
     t.ok(t.comes_true(lambda: warned("x")), "a claim that is closed at once gets a warning in the log")
     t.ok(any("idiom/x:" in line and "process %d (process_exit.t)" % a.pid in line and "files" in line
              for line in node.log().splitlines()), "the warning names the program and the directory for files")
@@ -102,15 +102,15 @@ def wrong_idiom(node):
     a = t.Agent()
     a.acquire(node.path("idiom", "killed"))
     a.kill()
-    none("killed", "a process that is killed at once")
+    check_no_warning("killed", "a process that is killed at once")
     t.run([sys.executable, "-c", "import os,sys; os.open(sys.argv[1], os.O_CREAT | os.O_EXCL)",
            node.path("idiom", "ended")])
-    none("ended", "a process that ends at once, with the descriptor open")
+    check_no_warning("ended", "a process that ends at once, with the descriptor open")
     a = t.Agent()
     fd, late = a.acquire(node.path("idiom", "long")), a.acquire(node.unlimited("late"))
-    time.sleep(1.1)  # the second within which a claim is a short one
+    time.sleep(1.1)  # only claims of less than a second get the warning
     a.close(fd)
-    none("long", "a claim of more than a second")
+    check_no_warning("long", "a claim of more than a second")
     a.flock(late, t.EXCLUSIVE)
     a.close(late)
     t.ok(t.comes_true(lambda: not os.path.exists(node.unlimited("late"))),
@@ -118,11 +118,11 @@ def wrong_idiom(node):
     fd = a.acquire(node.path("idiom", "unlinked"))
     a.unlink(node.path("idiom", "unlinked"))
     a.close(fd)
-    none("unlinked", "a claim that was unlinked")
+    check_no_warning("unlinked", "a claim that was unlinked")
     a.close(a.flock_file(node.path("idiom", "flocked"), t.EXCLUSIVE))
-    none("flocked", "a flock that ends at once")
+    check_no_warning("flocked", "a flock that ends at once")
     t.ok(not any("warning: %s/late:" % t.UNLIMITED in line for line in node.log().splitlines()),
-         "a long claim with a flock on its handle at last: no warning")
+         "a long claim that is flocked just before its close: no warning")
     a.kill()
 
 
@@ -133,7 +133,7 @@ def many_processes():
     node = t.Node().start()
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     t.same(resource.prlimit(node.worker_pid(), resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
-           "the daemon takes as many descriptors as it may")
+           "the daemon raises its descriptor limit to the hard limit")
     fd, lockers = shared_file(node, "many")
     lock_byte = [sys.executable, "-S", "-c", "import fcntl,sys; fcntl.lockf(%d, fcntl.LOCK_EX, 1, int(sys.argv[1])); "
                  "print(flush=True); sys.stdin.read()" % fd]
@@ -173,8 +173,8 @@ def row_21_killed_with_many_claims(node):
     t.put(node.path("many", ".limit"), "unlimited\n")
     holder, other = t.Agent(), t.Agent()
     t.same(holder.claim_many(node.path("many", ""), CLAIMS), CLAIMS, "a process takes thousands of claims")
-    # While the daemon stands still, all that the kernel has for it queues up.
-    # Before Linux 5.16 each close waits for the daemon, so the process could not end then.
+    # Suspend the daemon, so that the kernel's requests queue up. Before Linux 5.16 each close waits for the
+    # daemon, so the process could not exit.
     if t.has_linux(5, 16):
         node.pause()
     holder.kill()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
 """
-The rules that lockfs(5) has for particular programs, each with a real program that fails without its rule.
+Tests the special rules of lockfs(5) for particular programs, each with a real program that fails without its rule.
 tests/mount/README.md lists the rules whose tests are in other files.
 """
 
@@ -13,7 +13,7 @@ import time
 
 import lockfs_test as t
 
-# Stops between the library's close and its unlink, until a line arrives.
+# A script that pauses between the library's close and its unlink, until it reads a line.
 SOFT_FILE_LOCK = """
 import filelock, sys
 lock = filelock.SoftFileLock(sys.argv[1])
@@ -59,7 +59,7 @@ def late_unlink(node):
 
 
 def dotlockfile(node):
-    """strace holds dotlockfile up after each stat(2), so that the lockfile changes hands while it looks."""
+    """strace delays dotlockfile after each stat(2), so that the lockfile can get a new holder while it is examined."""
     path, trace = node.path("mail.lock"), t.base() + "/trace"
     t.put(trace, "", t.PLAIN)
     t.put(path, "0\n", t.CLAIM)

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""One user takes as much of a node's capacity as possible, and other users can still work."""
+"""Tests per-user quotas. One user takes as much of a node's capacity as possible, and others must still be able
+to work.
+"""
 
 import errno
 import os
@@ -11,12 +13,15 @@ GREEDY, OTHER = 65534, 1
 HANDLES = 65534
 FILE_RANGES = 4096
 CONTROL_READERS = 1024
-# Two inodes each: enough for lockfsd to have the kernel forget them.
+# Each name takes two inodes. This many names make lockfsd ask the kernel to forget some.
 REMEMBERED = 36000
 
 
 def open_many(path, count, flags):
-    """Opens without claiming; the descriptors, and why there are no more of them."""
+    """
+    Opens the file up to `count` times without locking it. Returns the descriptors, and the error that ended
+    the loop.
+    """
     fds = []
     try:
         for _ in range(count):
@@ -26,8 +31,8 @@ def open_many(path, count, flags):
     return fds, None
 
 
-def share(limit):
-    """What one user gets: as many as are free then, without root's sixteenth."""
+def quota(limit):
+    """Returns one user's quota: half of what is left after root's reserve of 1/16."""
     return (limit - limit // 16 + 1) // 2
 
 
@@ -54,10 +59,10 @@ def works(node, agent, who):
 
 
 def files(node, root, other):
-    """Open files, by two programs of one user."""
+    """Two processes of one user share the quota of open files."""
     path = node.path("file")
     greedy = [t.Agent(uid=GREEDY) for _ in range(2)]
-    mine = share(HANDLES)
+    mine = quota(HANDLES)
     first, error = greedy[0].begin("open_many", path, mine // 2, t.PLAIN).finish(200)
     t.same(error, None, "a user can open half of their quota of files")
     second, error = greedy[1].begin("open_many", path, HANDLES, t.PLAIN).finish(200)
@@ -83,7 +88,7 @@ def control_files(node, root, other):
     path = node.path("holders")
     greedy = t.Agent(uid=GREEDY)
     fds, error = greedy.open_many(path, CONTROL_READERS, os.O_RDONLY)
-    t.same((len(fds), error), (share(CONTROL_READERS), "ENOLCK"),
+    t.same((len(fds), error), (quota(CONTROL_READERS), "ENOLCK"),
            "a user gets a quota of the control files, then ENOLCK")
     works(node, root, "root")
     works(node, other, "another user")
@@ -91,7 +96,7 @@ def control_files(node, root, other):
     said = greedy.shell("'%s' status '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
     t.same((said.returncode, "quota" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
            "lockfs status names the user's quota, and does not refer to itself")
-    line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
+    line = "user %d has %d open control files" % (GREEDY, quota(CONTROL_READERS))
     t.same(node.wait_for_log(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
     greedy.kill()
     t.ok(t.comes_true(lambda: used(node, "control_readers") == 1),
@@ -99,7 +104,7 @@ def control_files(node, root, other):
 
 
 def names(node, root, other):
-    """The kernel would remember each name that was ever opened, until memory is short."""
+    """Left alone, the kernel would cache every name that was ever opened, until memory runs short."""
     greedy = t.Agent(uid=GREEDY)
     t.same(greedy.begin("open_names", node.unlimited("name"), REMEMBERED).finish(200), None,
            "%d names are opened, and closed" % REMEMBERED)
@@ -114,7 +119,7 @@ def open_names(prefix, count):
 
 
 def byte_ranges(node, root, other):
-    """Claims without end on a few open files."""
+    """Byte-range locks would let a user take any number of claims with only a few open files."""
     greedy = t.Agent(uid=GREEDY)
     fds = [greedy.plain(node.path("ranges%d" % i)) for i in range(1 + HANDLES // FILE_RANGES)]
     count, error = greedy.begin("lock_bytes", fds, HANDLES).finish(200)
@@ -128,7 +133,7 @@ def byte_ranges(node, root, other):
 
 
 def lock_bytes(fds, count):
-    """Locks every other byte; how many, and why there are no more."""
+    """Locks every other byte. Returns the number of locks, and the error that ended the loop."""
     for i in range(count):
         try:
             t.fcntl.lockf(fds[i // FILE_RANGES], t.EXCLUSIVE | t.NONBLOCK, 1, 2 * i)

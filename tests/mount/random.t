@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Compares random calls by several processes with a model that is independent of the implementation."""
+"""Compares random calls by several processes with a model that is independent of the implementation.
+
+Each call must return what the model predicts. SEED=n repeats a run.
+"""
 
 import collections
 import os
@@ -23,7 +26,7 @@ class Handle:
 
 
 class World:
-    """The mount, what should be there, and one random step."""
+    """The model of the mount's state, and the random steps that change both the model and the mount."""
 
     def __init__(self, node, rng):
         self.node, self.rng = node, rng
@@ -42,10 +45,10 @@ class World:
         if got != wanted:
             self.wrong.append("%s: got %r, wanted %r" % (what, got, wanted))
 
-    # What the model says
+    # The model
 
     def on_resource(self, lock, name):
-        """Handles with a claim on what (lock, name) competes for."""
+        """Returns the handles whose claims compete with a claim on this file."""
         return [handle for handle in self.handles if handle.claims and handle.lock == lock
                 and (lock != "" or handle.name == name)]
 
@@ -58,7 +61,7 @@ class World:
         return any(mode == "exclusive" or "exclusive" in other.claims.values() for other in others)
 
     def tidy(self, lock, name):
-        """Content lives as long as a claim."""
+        """Drops the file's content if its last claim has ended."""
         if not self.on_file(lock, name):
             self.contents.pop((lock, name), None)
 
@@ -115,7 +118,7 @@ class World:
         if wanted is None and handle.claims.get("flock") == "exclusive":
             handle.claims["flock"] = mode  # a downgrade keeps the token and the content
         elif wanted is None and changes:
-            # An upgrade lets go first, and takes the content along.
+            # An upgrade first releases the old lock, which may drop the content.
             handle.claims.pop("flock", None)
             self.tidy(handle.lock, handle.name)
             handle.claims["flock"] = mode
@@ -203,7 +206,7 @@ class World:
         if not any(handle.claims for handle in self.handles if handle.lock == lock):
             wanted = "ENOENT"
         got = t.outcome(t.cat, self.path(lock, "token"))
-        # The unlimited lock has a number for each name.
+        # In the unlimited lock, `token` has a line for each name.
         self.expect("token", got if got.startswith("E") else "a number", wanted)
 
     def lock(self):
@@ -268,12 +271,12 @@ def test():
     for agent in world.agents:
         agent.kill()
     t.same([t.cat(node.unlimited(lock, "holders")) for lock in sorted(world.locks)],
-           [""] * len(world.locks), "the end of all processes releases all")
+           [""] * len(world.locks), "all locks are free after all processes have exited")
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
     left = set(os.listdir(node.mount)) - {".lockfs", "holders"}
     t.same((result.returncode, left), (1, {"files"}), "rm -rf removes all locks after the random calls")
     wanted = {"locks": "1", "claims": "0", "waiters": "0", "claims_of_this_node": "0"}
-    # One handle reads the status.
+    # Reading the status takes one handle itself.
     t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items()
                       and int(t.status(node)["open_handles"]) <= 1),
          "the daemon has no lock but `files`, and no claim, waiter or handle left")

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Unusual calls and ways to read, also by programs that know nothing of locks, do no harm."""
+"""Tests that unusual system calls, and programs that know nothing about locks, do no harm.
+
+They run on held locks and control files. Nothing may hang, and no claim may change.
+"""
 
 import fcntl
 import mmap
@@ -8,26 +11,26 @@ import subprocess
 
 import lockfs_test as t
 
-# They read all that is below $M, and write it to $T. $HOME has the mount in it.
-LOOKS = (
+# Commands that only read, with their exit statuses. $M is the mount, $HOME is its parent, and $T is for copies.
+READERS = (
     ('ls -laR "$M"', 0), ('stat "$M"/job/x "$M" "$M"/job', 0), ('df "$M"', 0), ('df -i "$M"', 0),
     ('du -a "$M"', 0), ('find "$M" -ls', 0), ('file=$(echo "$M"/*/*) && test -n "$file"', 0),
     ('compgen -f "$M"/job/', 0), ('getfattr -d "$M"/job/x', 0),
     ('rsync -a "$M"/ "$T"/rsync', 0), ('tar -cf "$T"/tar -C "$M" .', 0),
     ('cat "$M"/job/{x,token,last,holders,waiters,.limit}', 0),
     ('cp -r "$M" "$T"/cp', 0), ('grep -r . "$HOME"', 0), ('grep -r . "$M"', 0),
-    # What backs up a system, and is told to keep to one.
+    # Backup commands that stay on one filesystem.
     ('tar --one-file-system -cf "$T"/tar-x -C "$HOME" .', 0),
     ('rsync -ax "$HOME"/ "$T"/rsync-x', 0), ('find "$HOME" -xdev -name x', 0), ('du -x "$HOME"', 0),
 )
 
-# They change things, and fail: another one holds the file, or there is no claim to write to.
+# Commands that try to change files. None has an effect, because it does not hold the file.
 EDITS = (
     ('vim.tiny -es -c "normal ihello" -c "w!" -c "q!" "$M"/job/x; grep -x content "$M"/job/x', 0),
     ('vim.tiny -es -c "normal ihello" -c wq "$M"/unlimited/new', 1),
     ('vim.tiny -es -c "normal ihello" -c wq "$M"/free/new', 1),
     ('vim.tiny -es -c q "$M"/job/holders', 0),
-    # As nano does: it writes in place.
+    # Write in place, as nano does.
     ('echo hello 1<>"$M"/free/x', 1), ('touch "$M"/unlimited/new', 1),
     ('truncate -s 0 "$M"/free/x', 1),
     ('mv "$M"/job/x "$M"/job/y', 1), ('ln "$M"/job/x "$M"/unlimited/y', 1),
@@ -36,7 +39,7 @@ EDITS = (
 
 
 def reading(node):
-    """Control files in chunks, and by programs that trust the size."""
+    """Reads control files in small chunks, and with programs that rely on the file size."""
     os.mkdir(node.path("read"))
     node.make_unlimited()
     a = t.Agent()
@@ -176,7 +179,7 @@ def strange_paths():
 
 
 def rare_calls():
-    """Calls that hardly anybody makes, and ways to read: nothing hangs, and the daemon lives."""
+    """Unusual calls neither hang nor crash the daemon."""
     node = t.Node().start()
     reading(node)
     calls(node)
@@ -184,7 +187,7 @@ def rare_calls():
 
 
 def read_only_tools():
-    """Programs that only read files work on locks too: they end, see the locks, break none and acquire none."""
+    """Programs such as ls, tar and rsync work on the mount, without breaking or acquiring any lock."""
     home, copies = t.base() + "/home", t.base() + "/copies"
     os.mkdir(home)
     os.mkdir(copies)
@@ -217,7 +220,7 @@ def read_only_tools():
 
     before = held()
     number = t.status(node)["token"]
-    run(LOOKS)
+    run(READERS)
     t.same(t.status(node)["token"], number, "no reading program has acquired a lock, even for a moment")
     with open(copies + "/cp/job/x") as file:
         t.same(file.read(), "content\n", "a copy has what the holder wrote")

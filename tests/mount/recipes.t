@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""The examples that people copy: each does on a real mount, with a real database, what it promises."""
+"""Runs the recipes in examples/ for cron jobs, leaders, pools and fenced writes, with real PostgreSQL and Redis
+servers.
+"""
 
 import glob
 import os
@@ -69,11 +71,11 @@ def leader(node):
             pass
         candidate.wait()
     t.same(t.run([EXAMPLES + "/leader.sh", lock, "/nonexistent"]).returncode, 127,
-           "leader.sh: without its command it ends")
+           "leader.sh exits if its command does not exist")
 
 
 def pool(node):
-    """Each job counts how many there are."""
+    """Each job records how many jobs are running at that moment."""
     folder = t.base() + "/pool"
     os.mkdir(folder)
     job = t.base() + "/pool-job"
@@ -83,15 +85,15 @@ def pool(node):
     os.chmod(job, 0o755)
     jobs = [subprocess.Popen([EXAMPLES + "/pool.sh", "3", node.path("pool"), job,
                               *("%d-%d" % (i, j) for j in range(5))]) for i in range(2)]
-    t.same([process.wait() for process in jobs], [0, 0], "pool.sh: all is done")
+    t.same([process.wait() for process in jobs], [0, 0], "pool.sh runs all jobs successfully")
     counts = [int(count) for count in lines_of(folder + ".counts")]
     t.same((len(counts), max(counts)), (10, 3), "pool.sh: three at a time, and no more")
     t.same(t.run([EXAMPLES + "/pool.sh", "3", node.path("pool"), "false", "x"]).returncode, 1,
-           "pool.sh: 1 where a job fails")
+           "pool.sh exits with 1 if a job fails")
 
 
 class Postgres:
-    """A server of its own, which runs as the user that Debian's package makes."""
+    """A private PostgreSQL server, which runs as the user postgres."""
 
     def __init__(self):
         self.data = t.base() + "/postgres"
@@ -118,7 +120,7 @@ class Postgres:
 
 
 def fenced_postgres(node):
-    """A holder is paused right before its write, loses the lock, and writes when another one has."""
+    """A former holder writes with its old token after the next holder has written."""
     server = Postgres()
     t.same(t.run([*server.psql, "-f", EXAMPLES + "/fenced-write/fence.sql"]).returncode, 0,
            "PostgreSQL loads fence.sql")
@@ -132,11 +134,11 @@ def fenced_postgres(node):
     t.run([LOCKFS, "break", lock])
     t.same(t.run([LOCKFS, "run", lock, "--", "sh", "-c", write, "next"]).returncode, 0,
            "fence.sql lets the next holder write")
-    # The paused one writes from outside `lockfs run`, which would have ended it.
+    # The late write runs outside `lockfs run`, which would have killed it.
     late = t.run(["sh", "-c", write, "late"], env=dict(os.environ, LOCKFS_TOKEN=token))
     t.ok(late.returncode != 0 and "is stale" in late.stderr,
          "fence.sql refuses the paused holder: " + late.stderr.strip())
-    t.same(server.ask("SELECT writer FROM report").stdout, "next\n", "the table has what was allowed")
+    t.same(server.ask("SELECT writer FROM report").stdout, "next\n", "the table has only the next holder's row")
     t.same(t.run([LOCKFS, "run", lock, "--", "sh", "-c", write + " && " + write, "more"]).returncode, 0,
            "one holder may write twice")
     holder.wait()
@@ -144,7 +146,7 @@ def fenced_postgres(node):
 
 
 def from_redis(node):
-    """Steps that meet exclude each other; 1 and 3 never meet."""
+    """Jobs at the same or at adjacent steps of the migration exclude each other. Steps 1 and 3 never run together."""
     path = t.base() + "/redis"
     server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", "", "--dir", t.base()],
                               stdout=subprocess.DEVNULL)
@@ -166,11 +168,11 @@ def from_redis(node):
     t.same(t.run(job("1", "echo", "ran"), env=environment).stdout, "ran\n", "from-redis: the key is free again")
     t.run(["redis-cli", "-s", path, "CONFIG", "SET", "requirepass", "secret"])
     result = t.run(job("2", "echo", "ran"), env=environment)
-    t.ok(result.returncode == 69 and "NOAUTH" in result.stderr, "from-redis: a refusal is not taken for a holder")
+    t.ok(result.returncode == 69 and "NOAUTH" in result.stderr, "from-redis: an authentication error is not mistaken for a held lock")
     server.terminate()
     server.wait()
     t.same(t.run(job("2", "echo", "ran"), env=environment).returncode, 69,
-           "from-redis: a dead server is not taken for a holder")
+           "from-redis: a dead server is not mistaken for a held lock")
 
 
 def body():

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests how the runs of jobs are recorded, and how `lockfs jobs` shows them (rule C25)."""
+"""Tests how the runs of jobs are recorded, and how `lockfs jobs` shows them (rule C25).
+
+The first part records runs directly through the ioctls of lockfs.h. The others use `lockfs run`.
+"""
 
 import concurrent.futures
 import fcntl
@@ -21,7 +24,7 @@ NOW = int(time.time())
 ALICE, BOB, TEAM = 1, 65534, 4100
 
 NOBODY = 65534
-# No test sees this period end.
+# The period is so long that it does not end during the test.
 ONCE = ("--try", "--pause", "0", "--once-per", "36500d")
 
 
@@ -35,7 +38,7 @@ def end(fd, how):
 
 
 def run(path, how=0, flags=0, zone=b"UTC"):
-    """One attempt, which is not ended if `how` is None."""
+    """Records one run with the result `how`. If that is None, the lock is released without reporting a result."""
     fd = os.open(path, os.O_RDONLY | (0 if os.path.exists(path) else os.O_CREAT), 0o644)
     try:
         t.label(fd, b"nightly.sh", b"for a test")
@@ -163,7 +166,7 @@ def restart(node):
 
 
 def job_samples(text):
-    """By the path as it is written there, and by the name without its beginning."""
+    """Returns the metrics of jobs as {escaped path: {name without "lockfs_job_": value}}."""
     found = {}
     for name, path, value in re.findall(r'^lockfs_job_(\w+)\{path="(.*)"\} (\S+)$', text, re.M):
         found.setdefault(path, {})[name] = float(value)
@@ -195,7 +198,7 @@ def metrics(node):
     for ending in "12":
         run(node.path("x" * 250 + ending))
     t.same(len([path for path in samples() if re.fullmatch(r"/x{150,200}\\\\\.\.\.#\d+", path)]), 2,
-           "long paths are cut, and stay apart")
+           "long paths are truncated, but remain distinct")
     os.mkdir(node.path("secret"), 0o700)
     run(node.path("secret", "lock"))
     t.ok("secret" not in node.cat(".lockfs", "metrics") and "#" + job_of(node, "/secret")["id"] in samples(),
@@ -252,7 +255,7 @@ def backup(node):
     if os.geteuid() == 0:
         history = restored.path(".lockfs", "history")
         t.same(["/removed" in text for text in (t.cat(history), t.Agent(BOB).cat(history))], [True, False],
-               "the history shows no user the job of a lock that was gone before the backup")
+               "the history hides from users a job whose lock was removed before the backup")
 
 
 def by_requests():
@@ -344,7 +347,7 @@ def names(node):
 
 
 def forgetting(node):
-    t.same(jobs(node, "--forget", "nightly", user=NOBODY).returncode, 77, "a stranger forgets nothing")
+    t.same(jobs(node, "--forget", "nightly", user=NOBODY).returncode, 77, "another user cannot forget a job")
     t.same(jobs(node, "nightly", "--forget").returncode, 0, "the owner forgets a job, with the option last")
     t.same(lockfs("run", *ONCE, node.path("nightly"), "--", "true").returncode, 0, "a forgotten job runs again")
 
@@ -355,9 +358,9 @@ def damaged(_):
         file.write('{"kind":"job","path":"/a\033c\n' + r'{"kind":"job","path":"/b\\302\\233"}' + '\n{"kind":"later"}\n')
     result = lockfs("jobs", "--json", "--mount", t.base())
     t.same((result.returncode, [job["path"] for job in json.loads(result.stdout)]), (65, ["/b\x9b"]),
-           "a damaged line gives 65, and loses no other")
+           "a damaged line gives 65, and the other lines are still shown")
     t.ok("line 1" in result.stderr and "not know" in result.stderr, "the message names what is left out")
-    t.ok(result.stdout.isascii(), "JSON escapes what could command a terminal")
+    t.ok(result.stdout.isascii(), "JSON escapes terminal control characters")
 
 
 def unknown_zone(_):
@@ -371,7 +374,7 @@ def unknown_zone(_):
 
 
 def by_tool():
-    """`lockfs jobs` shows what `lockfs run` has recorded, by any name of a job, and forgets it."""
+    """Tests how `lockfs jobs` lists, finds and forgets the jobs that `lockfs run` has recorded."""
     node = t.Node().start()
     for part in (listing, health, names, forgetting, damaged, unknown_zone):
         t.note(part.__name__)

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""A system call that an old kernel or a seccomp profile refuses has a fallback, or a message names it."""
+"""Tests lockfs when a system call is unavailable, as on an old kernel or under a container's seccomp profile.
+
+helpers/refuse.c makes chosen calls fail. lockfs must either use a fallback or name the call in its error
+message.
+"""
 
 import errno
 import os
@@ -41,16 +45,16 @@ def fallbacks():
     t.ok("0" in listed and "900" not in listed, "the keeper of a job closes inherited descriptors without close_range")
 
     held = t.flock_file(node.path("held"), t.EXCLUSIVE)
-    server = node.worker_pid()
-    os.kill(server, t.signal.SIGKILL)
+    worker = node.worker_pid()
+    os.kill(worker, t.signal.SIGKILL)
     t.same(t.run(["flock", "-n", node.path("held"), "true"]).returncode, 1,
            "a lock survives a live restart under the filter")
     os.close(held)
-    t.same(node.stop(), 0, "the daemon stops in order under the filter")
+    t.same(node.stop(), 0, "the daemon stops cleanly under the filter")
     t.ok(t.run(["flock", "-n", node.path("held"), "true"]).returncode != 0,
          "the guard refuses locks without fsopen and open_tree")
     t.ok(node.start().is_up(), "the daemon finds its data again without faccessat2")
-    t.same(node.stop(), 0, "the daemon that has started again stops in order")
+    t.same(node.stop(), 0, "the restarted daemon stops cleanly")
 
 
 def needed_calls():
@@ -79,7 +83,7 @@ def needed_calls():
 
 
 def without_ioctl():
-    """qemu-user answers the requests that it does not know with ENOSYS, and may use ENOTTY too."""
+    """qemu-user fails unknown ioctls with ENOSYS, and may use ENOTTY too."""
     node = t.Node().start()
     file, lock = node.path("job.lock"), node.path("job")
     os.mkdir(lock)
@@ -89,7 +93,7 @@ def without_ioctl():
                  ["lock", "--reason", "test", file], ["unlock", file], ["break", file]]
     reports = [["status", lock], ["ls", node.mount]]
     for error in (errno.ENOSYS, errno.ENOTTY, errno.EPERM):
-        # The reports work in spite of EPERM.
+        # `status` and `ls` work despite EPERM.
         tried = commands + ([] if error == errno.EPERM else reports)
         results = [t.run(["timeout", str(5 * t.SLOW), *refusing("ioctl", error), LOCKFS, *words]) for words in tried]
         t.same([(words, result.returncode, result.stderr) for words, result in zip(tried, results)

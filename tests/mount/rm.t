@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""unlink and rm of locks, and of the files in the root."""
+"""Tests unlink and rm of locks, claims and files in the root directory, while they are free and while they are
+held.
+
+Removing a name must never give a lock a second holder.
+"""
 
 import os
 import select
@@ -33,7 +37,7 @@ def held(node):
     t.ok(result.returncode == 1 and "busy" in result.stderr, "rm -rf of a lock that another process holds fails")
     result = a.shell("rm -rf " + node.path("held"))
     t.same((result.returncode, result.stderr), (0, ""), "rm -rf of a lock by its holder succeeds")
-    t.ok(not os.path.exists(node.path("held")), "a lock held by creating is gone after rm -rf")
+    t.ok(not os.path.exists(node.path("held")), "a lock held by O_EXCL is gone after rm -rf")
     t.same(child.finish() & LOSS, LOSS, "a waiting poll wakes with POLLERR and POLLHUP")
     t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "a later poll reports POLLERR and POLLHUP at once")
     t.fails("ESTALE", "the holder's write after rm -rf", a.write, fd, b"x")
@@ -105,7 +109,7 @@ def own(node):
            "another process can create the name after the holder's unlink")
     a.close(fd)
     t.same(t.pids(node.path("own", "holders")), [b.pid], "the former holder's late close leaves the next holder alone")
-    t.ok(b.token_of(fb) > 0, "the second claim stands")
+    t.ok(b.token_of(fb) > 0, "the second claim is still valid")
     b.close(fb)
     fd = a.acquire(path)
     a.flock(fd, t.EXCLUSIVE)
@@ -117,7 +121,7 @@ def own(node):
 
 
 def of_locks():
-    """unlink and rm -rf of locks that are free, claimed by creating, or held by flock."""
+    """unlink and rm -rf of locks that are free, claimed by O_EXCL, or held by flock."""
     node = t.Node().start()
     for part in (free, held, claim, own):
         t.note(part.__name__)
@@ -151,7 +155,7 @@ def files_and_locks(node):
 
 
 def removed_while_locked(node):
-    """`exec 9>F; flock 9; rm -f F`, which lets two in on a disk."""
+    """On a local disk, `exec 9>F; flock 9; rm -f F` would admit a second holder."""
     path = node.path("removed")
     a, b, c = t.Agent(), t.Agent(), t.Agent()
     fa, fb = a.flock_file(path, t.EXCLUSIVE), b.plain(path)
@@ -232,7 +236,7 @@ def removed_while_listed(node):
 
 
 def in_the_root():
-    """The root holds files and locks, and rm of a file that is locked there lets nobody in (rule A6)."""
+    """The root directory has both files and locks. Removing a locked file there admits no second holder (rule A6)."""
     node = t.Node().start()
     for part in (files_and_locks, removed_while_locked, closed_beside_fcntl, two_users, removed_while_listed):
         t.note(part.__name__)

@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""`lockfs run` passes the command's exit status, signals and input through. It stops the command however the lock is
-lost, and does not hang when the daemon does.
+"""Tests `lockfs run` and its options on a single node.
+
+It must pass on the command's exit status, signals and input, stop the command however the lock is lost, and
+not hang when the daemon does. Many parts run a command that writes heartbeats to a file, which show when it
+stopped.
 """
 
 import os
@@ -16,10 +19,10 @@ import lockfs_test as t
 LOCKFS = t.BUILD + "/lockfs"
 TTL_S = 5
 
-# Writes a line for its start, for each beat, and for each signal that it catches: the word and
-# CLOCK_BOOTTIME. argv: the file, the signals to catch (and to go on after), a command to start
-# in the background.
-BEATER = r"""
+# A command that logs its start, a heartbeat every 20 ms, and each signal that it catches, with
+# CLOCK_BOOTTIME. Its arguments are the log file, the signals to catch and survive, and optionally Python code
+# to run as a child.
+HEARTBEAT_SCRIPT = r"""
 import os, signal, subprocess, sys, time
 out = os.open(sys.argv[1], os.O_WRONLY | os.O_APPEND | os.O_CREAT)
 def say(word):
@@ -28,7 +31,7 @@ for name in sys.argv[2].split():
     signal.signal(getattr(signal, "SIG" + name), lambda number, _: say(signal.Signals(number).name[3:]))
 if len(sys.argv) > 3:
     subprocess.Popen([sys.executable, "-c", sys.argv[3], sys.argv[1] + ".2", sys.argv[2]])
-# What a process with much memory needs to end.
+# A process with much memory takes longer to exit.
 ballast = b"x" * (int(os.environ.get("BALLAST_MIB", "0")) << 20)
 say("start")
 while True:
@@ -58,7 +61,7 @@ def now():
 
 
 class Beats:
-    """What a beater has written."""
+    """The log that HEARTBEAT_SCRIPT writes."""
 
     def __init__(self, name):
         self.path = os.path.join(t.base(), name)
@@ -88,10 +91,10 @@ def lockfs(*args, **named):
     return t.run([LOCKFS, *args], **named)
 
 
-def beater(lock, beats, catches="", options=(), with_child=False, **named):
-    """lockfs run with a beater, which beats when this returns."""
-    extra = [BEATER] if with_child else []
-    process = subprocess.Popen([LOCKFS, "run", *options, lock, "--", sys.executable, "-c", BEATER,
+def start_heartbeat(lock, beats, catches="", options=(), with_child=False, **named):
+    """Starts HEARTBEAT_SCRIPT under `lockfs run`, and waits for its first heartbeat."""
+    extra = [HEARTBEAT_SCRIPT] if with_child else []
+    process = subprocess.Popen([LOCKFS, "run", *options, lock, "--", sys.executable, "-c", HEARTBEAT_SCRIPT,
                                 beats.path, catches, *extra],
                                stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                                stderr=subprocess.PIPE, text=True, **named)
@@ -101,7 +104,7 @@ def beater(lock, beats, catches="", options=(), with_child=False, **named):
 
 
 def code_of(process, timeout_s=30):
-    """The exit code; None when it does not end. What it said goes into the notes."""
+    """Waits for the process and prints its stderr as a note. Returns its exit code, or None at the timeout."""
     try:
         t.note(process.communicate(timeout=timeout_s * t.SLOW)[1])
         return process.returncode
@@ -112,7 +115,7 @@ def code_of(process, timeout_s=30):
 
 
 def processes():
-    """pid -> (name, state, parent, group)"""
+    """Maps each PID to (name, state, parent PID, process group)."""
     found = {}
     for name in filter(str.isdigit, os.listdir("/proc")):
         try:
@@ -131,7 +134,7 @@ def children(pid):
 
 
 def keeper_of(process):
-    """The child that is in a session of its own."""
+    """Returns the PID of the keeper, which is the child of `lockfs run` that has its own session."""
     for pid in children(process.pid):
         if os.getsid(pid) == pid:
             return pid
@@ -148,7 +151,7 @@ def own_keepers():
             "RUN_TEST=%s\0" % t.base() in t.outcome(t.cat, "/proc/%d/environ" % pid)]
 
 
-def lives(pid):
+def is_alive(pid):
     entry = processes().get(pid)
     return entry is not None and entry[1] not in "ZX"
 
@@ -214,7 +217,7 @@ def statuses(node):
 
 
 def refusals(node):
-    """Where a lock would be local, or is none."""
+    """`lockfs run` refuses paths that are outside lockfs, are not locks, or are not accessible."""
     plain = os.path.join(t.base(), "plain-directory")
     os.mkdir(plain)
     for path in (plain, plain + "/x.lock", "/dev/shm/lockfs-test.lock", "/proc/self/status"):
@@ -269,7 +272,7 @@ def waiting(node):
     t.ok(t.comes_true(lambda: t.cat(lock + "/waiters") == ""), "a run that SIGKILL has ended leaves the queue")
 
     beats = Beats("waiting")
-    process = subprocess.Popen([LOCKFS, "run", lock, "--", sys.executable, "-c", BEATER,
+    process = subprocess.Popen([LOCKFS, "run", lock, "--", sys.executable, "-c", HEARTBEAT_SCRIPT,
                                 beats.path, ""], stderr=subprocess.DEVNULL)
     t.wait_until(lambda: t.cat(lock + "/waiters"))
     t.same(beats.read(), [], "a waiting run has not started its command")
@@ -278,8 +281,8 @@ def waiting(node):
     process.terminate()
     t.same(process.wait(), -signal.SIGTERM, "SIGTERM goes to the command once it runs, and then ends lockfs run")
 
-    first = beater(lock, Beats("shared-1"), options=("--shared",))
-    other = beater(lock, Beats("shared-2"), options=("--shared",))
+    first = start_heartbeat(lock, Beats("shared-1"), options=("--shared",))
+    other = start_heartbeat(lock, Beats("shared-2"), options=("--shared",))
     t.same(sorted(row.mode for row in t.rows(lock + "/holders")), ["shared"] * 2,
            "two runs with --shared hold the lock together")
     for process in (first, other):
@@ -303,7 +306,7 @@ def waiting(node):
                "wrong usage exits with 64: run " + " ".join(usage).replace(lock, "LOCK"))
     a.kill()
 
-    # Nothing is lost between the end of waiting and the grant.
+    # Race the timeout against the grant. Neither outcome may leave the lock held.
     counts = {0: 0, 75: 0}
     for i in range(40):
         fd = a_hold = os.open(lock + "/x", t.PLAIN)
@@ -315,15 +318,15 @@ def waiting(node):
         counts[process.wait()] += 1
         if not t.comes_true(lambda: free(lock)):
             break
-    t.note("acquired: %d, in time: not %d" % (counts[0], counts[75]))
-    t.ok(free(lock) and sum(counts.values()) == 40, "timeouts against grants: never left held")
+    t.note("acquired: %d, timed out: %d" % (counts[0], counts[75]))
+    t.ok(free(lock) and sum(counts.values()) == 40, "a timeout that races with the grant never leaves the lock held")
 
 
 def signals(node):
     lock = node.path("signals.lock")
     names = ["TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH"]
     beats = Beats("signals")
-    process = beater(lock, beats, " ".join(names))
+    process = start_heartbeat(lock, beats, " ".join(names))
     for name in names:
         process.send_signal(getattr(signal, "SIG" + name))
         t.ok(beats.has(name), "SIG%s is passed on" % name)
@@ -341,19 +344,19 @@ def signals(node):
            "no signal is blocked in the command")
 
 
-def by_number(node):
+def signal_by_pid(node):
     """A signal to a pid from `holders` or `waiters` ends the command or the wait."""
     lock = node.path("number")
     os.mkdir(lock)
     for name in ("TERM", "INT", "HUP", "USR1"):
         number = getattr(signal, "SIG" + name)
         beats = Beats("number-" + name)
-        process = beater(lock, beats)
+        process = start_heartbeat(lock, beats)
         os.kill(t.pids(lock + "/holders")[0], number)
         t.same(code_of(process), -number, "SIG%s for the holder's pid ends the command" % name)
         t.ok(free(lock), "the lock is free after a signal to the holder's pid")
     beats = Beats("number-caught")
-    process = beater(lock, beats, "TERM")
+    process = start_heartbeat(lock, beats, "TERM")
     os.kill(t.pids(lock + "/holders")[0], signal.SIGTERM)
     t.ok(beats.has("TERM") and process.poll() is None and not free(lock),
          "a command that catches SIGTERM for the holder's pid goes on, and keeps the lock")
@@ -384,24 +387,24 @@ def streams(node):
 
 def no_zombies(node):
     lock = node.path("zombies.lock")
-    process = beater(lock, Beats("zombies"))
+    process = start_heartbeat(lock, Beats("zombies"))
     mine = set(children(process.pid)) | {process.pid}
     t.same([entry[1] for entry in children(process.pid).values() if entry[1] == "Z"], [],
            "lockfs run has no zombie while its command runs")
     process.terminate()
     code_of(process)
     t.same([pid for pid in mine if pid in processes()], [], "lockfs run leaves no process behind")
-    # As the first process of a pid namespace.
+    # Run as PID 1 of a new PID namespace.
     result = t.run(["unshare", "--pid", "--fork", "--mount-proc", LOCKFS, "run", lock, "--", "sh",
                     "-c", "echo $$; exit 5"])
     t.same((result.returncode, result.stdout != ""), (5, True), "lockfs run works as process 1")
 
 
-# ---- loss
+# ---- losing the lock
 
 
 def check_end(process, beats, limit_s, name):
-    """lockfs run ends with 70, and its command has not beaten after `limit_s`."""
+    """Checks that `lockfs run` exits with 70, and that its command wrote no heartbeat after the time `limit_s`."""
     t.same(code_of(process), 70, name + ": lockfs run exits with 70")
     for each in (beats, Beats(beats.path + ".2")):
         if each.read():
@@ -412,8 +415,8 @@ def check_end(process, beats, limit_s, name):
 def killed_daemon(node):
     lock = node.path("killed.lock")
     polite, stubborn = Beats("killed-polite"), Beats("killed-stubborn")
-    first = beater(lock, polite)
-    second = beater(node.path("killed-2.lock"), stubborn, "TERM", with_child=True)
+    first = start_heartbeat(lock, polite)
+    second = start_heartbeat(node.path("killed-2.lock"), stubborn, "TERM", with_child=True)
     killed_s = now()
     node.kill()
     check_end(first, polite, killed_s + 1 * t.SLOW, "kill -9 of the daemon")
@@ -429,12 +432,12 @@ def killed_daemon(node):
 
 
 def stopped_daemon(node):
-    """A daemon that hangs: the lease is counted without it."""
+    """While the daemon hangs, `lockfs run` enforces the end of the lease by itself."""
     lock = node.path("stopped.lock")
     free_lock = node.path("free.lock")
     polite, stubborn = Beats("stopped-polite"), Beats("stopped-stubborn")
 
-    patient = beater(lock, Beats("stopped-shortly"), "TERM")
+    patient = start_heartbeat(lock, Beats("stopped-shortly"), "TERM")
     for _ in range(3):
         node.pause()
         time.sleep(TTL_S * 0.45)
@@ -445,9 +448,9 @@ def stopped_daemon(node):
     os.kill(command_of(patient), signal.SIGKILL)
     t.same(code_of(patient), 137, "lockfs run passes the command's status on after short stops")
 
-    first = beater(lock, polite)
-    second = beater(node.path("stopped-2.lock"), stubborn, "TERM", with_child=True)
-    dying = beater(node.path("stopped-3.lock"), Beats("stopped-dying"))
+    first = start_heartbeat(lock, polite)
+    second = start_heartbeat(node.path("stopped-2.lock"), stubborn, "TERM", with_child=True)
+    dying = start_heartbeat(node.path("stopped-3.lock"), Beats("stopped-dying"))
     t.wait_until(lambda: keeper_of(dying) in own_keepers())
     node.pause()
     stopped_s = now()
@@ -482,14 +485,14 @@ def stopped_daemon(node):
 
 
 def killed_runner(node):
-    """kill -9 of `lockfs run`: the lock outlives the command, not the other way round."""
+    """After kill -9 of `lockfs run`, the lock stays held until all processes of the command are gone."""
     lock = node.path("runner")
     os.mkdir(lock)
     early = 0
     for i in range(5):
         beats = Beats("runner-%d" % i)
-        process = beater(lock, beats, "TERM HUP", with_child=True,
-                         env=dict(os.environ, BALLAST_MIB="100"))
+        process = start_heartbeat(lock, beats, "TERM HUP", with_child=True,
+                                  env=dict(os.environ, BALLAST_MIB="100"))
         child = command_of(process)
         grandchild = [pid for pid in children(child)][0]
         waiter = t.Agent()
@@ -498,10 +501,10 @@ def killed_runner(node):
         t.wait_until(lambda: t.cat(lock + "/waiters"))
         process.kill()
         waiter.finish()
-        early += lives(child) or lives(grandchild)
+        early += is_alive(child) or is_alive(grandchild)
         process.communicate()
         waiter.kill()
-    t.same(early, 0, "kill -9: the lock is free when nothing of the command lives")
+    t.same(early, 0, "after kill -9, the lock is not released before the command and its child are dead")
 
     script = "setsid sh -c 'echo $$; exec sleep 1000' & exec sleep 1000"
     for victim, kill in (("lockfs run", lambda run: run.kill()), ("its group", lambda run: os.killpg(run.pid, signal.SIGKILL)),
@@ -515,21 +518,21 @@ def killed_runner(node):
         process.communicate()
 
     beats = Beats("keeper")
-    process = beater(lock, beats, "TERM")
+    process = start_heartbeat(lock, beats, "TERM")
     os.kill(keeper_of(process), signal.SIGKILL)
     killed_s = now()
     check_end(process, beats, killed_s + 1 * t.SLOW, "kill -9 of the keeper")
-    process = beater(lock, Beats("both"), "TERM")
+    process = start_heartbeat(lock, Beats("both"), "TERM")
     both, child = (process.pid, keeper_of(process)), command_of(process)
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in both:
             os.kill(pid, number)
-    t.ok(t.comes_true(lambda: not lives(child)), "kill -9 of lockfs and its keeper at once ends the command")
+    t.ok(t.comes_true(lambda: not is_alive(child)), "kill -9 of lockfs and its keeper at once ends the command")
     process.communicate()
-    process = beater(lock, Beats("terminated"))
+    process = start_heartbeat(lock, Beats("terminated"))
     os.kill(keeper_of(process), signal.SIGTERM)
     process.terminate()
-    t.same(code_of(process), -signal.SIGTERM, "SIGTERM for all: the keeper stays until the end")
+    t.same(code_of(process), -signal.SIGTERM, "the keeper outlasts the command when it gets SIGTERM together with lockfs run")
 
 
 def left_behind(node):
@@ -537,8 +540,8 @@ def left_behind(node):
     os.mkdir(lock)
     result = lockfs("run", lock, "--", "sh", "-c", "sleep 1000 >/dev/null 2>&1 & echo $!")
     pid = int(result.stdout)
-    t.ok(result.returncode == 0 and free(lock), "what the command leaves running has no lock")
-    t.ok(lives(pid), "a process that the command leaves running is not killed")
+    t.ok(result.returncode == 0 and free(lock), "a process that the command leaves running does not keep the lock")
+    t.ok(is_alive(pid), "a process that the command leaves running is not killed")
     t.ok("left running without the lock: 1 process, sleep (%d)" % pid in result.stderr,
          "lockfs run reports a process that is left running")
     os.kill(pid, signal.SIGKILL)
@@ -559,7 +562,7 @@ def left_behind(node):
     pid = int(process.stdout.readline())
     t.wait_until(lambda: command_of(process) and processes()[command_of(process)][1] == "Z")
     lockfs("break", lock)
-    t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
+    t.same((process.wait(20 * t.SLOW), is_alive(pid)), (70, False),
            "--wait-all ends a remaining process when the lock is lost")
 
     script = "trap '' TERM; setsid sh -c 'echo $$; exec sleep 100' & exec sleep 100"
@@ -567,7 +570,7 @@ def left_behind(node):
                                stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     pid = int(process.stdout.readline())
     lockfs("break", lock)
-    t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
+    t.same((process.wait(20 * t.SLOW), is_alive(pid)), (70, False),
            "--wait-all ends command and child at a loss, although both ignore SIGTERM")
 
     for name, prefix in (("in its group", ""), ("in another group", "setsid")):
@@ -576,12 +579,12 @@ def left_behind(node):
                                    stderr=subprocess.DEVNULL, text=True)
         pid = int(process.stdout.readline())
         lockfs("break", lock)
-        t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
+        t.same((process.wait(20 * t.SLOW), is_alive(pid)), (70, False),
                "a script that ends at the loss of its lock leaves no child that ignores SIGTERM " + name)
 
 
 def interrupted(node):
-    """A script ends at once, while its worker cleans up."""
+    """A signal ends a script at once, while the script's child is still cleaning up."""
     lock = node.path("interrupted")
     os.mkdir(lock)
     worker = ("import os, signal, sys; signal.signal(%d, lambda *_: os.write(1, b'got\\n')); %s;"
@@ -611,7 +614,7 @@ def interrupted(node):
 
 
 def earlier_children(node):
-    """A script has started something, and then executes lockfs run."""
+    """A script starts a background process, and then replaces itself with `lockfs run`."""
     lock = node.path("earlier")
     os.mkdir(lock)
     for name, act, code in (("--wait-all", lambda run: None, 0), ("a loss", lambda run: lockfs("break", lock), 70),
@@ -622,7 +625,7 @@ def earlier_children(node):
         pid = int(process.stdout.readline())
         process.stdout.readline()
         act(process)
-        t.same((process.wait(20 * t.SLOW), lives(pid)), (code, True), name + " does not concern an earlier child")
+        t.same((process.wait(20 * t.SLOW), is_alive(pid)), (code, True), name + " does not affect an earlier child")
         os.kill(pid, signal.SIGKILL)
         process.communicate()
 
@@ -694,7 +697,7 @@ def hanging_keeper(node):
     try:
         time.sleep(TTL_S / 10)  # until the keeper has asked for the lease
         os.kill(keeper, signal.SIGKILL)
-        t.ok(t.comes_true(lambda: not lives(pid)), "kill -9 of the keeper ends the command's children while the daemon hangs")
+        t.ok(t.comes_true(lambda: not is_alive(pid)), "kill -9 of the keeper ends the command's children while the daemon hangs")
     finally:
         node.resume()
     process.communicate()
@@ -726,14 +729,14 @@ def max_time(node):
            "--max-time passes on the status of a command that ends in time")
     result = lockfs("run", "--max-time", "100ms", lock, "sleep", "1000")
     t.same((result.returncode, "--max-time" in result.stderr), (124, True), "--max-time: 124, and a message")
-    # The signal is ignored from the start, so no race decides who survives it.
+    # Ignore SIGTERM before the command starts, so that the signal cannot arrive too early.
     deaf = dict(preexec_fn=lambda: signal.signal(signal.SIGTERM, signal.SIG_IGN))
     for name, options, script in (("a command that ignores SIGTERM", (), "echo $$; exec sleep 1000"),
                                   ("a process in another session", (), "setsid sleep 1000 & echo $!; wait"),
                                   ("what --wait-all waits for", ("--wait-all",), "sleep 1000 & echo $!")):
         began = now()
         result = lockfs("run", *options, "--max-time", "500ms", "--grace", "300ms", lock, "-c", script, **deaf)
-        t.same((result.returncode, now() - began >= 0.8, [pid for pid in result.stdout.split() if lives(int(pid))]),
+        t.same((result.returncode, now() - began >= 0.8, [pid for pid in result.stdout.split() if is_alive(int(pid))]),
                (124, True, []), "--max-time kills, after --grace, " + name)
     for option, value in (("--max-time", "0"), ("--max-time", "soon"), ("--grace", "-1"), ("--on-loss", "kill")):
         result = lockfs("run", option, value, lock, "true")
@@ -742,7 +745,7 @@ def max_time(node):
 
 
 def own_ttl(node):
-    """A claim shows its TTL as the answer to LOCKFS_IOC_REVOKE."""
+    """The command finds out the TTL of its own claim from the result of LOCKFS_IOC_REVOKE."""
     def ttl_of(lock, *options):
         script = ("import fcntl, os, signal, struct; signal.signal(signal.SIGTERM, signal.SIG_IGN);"
                   "lock = os.environ['LOCKFS_LOCK'];"
@@ -761,17 +764,17 @@ def own_ttl(node):
         t.same((result.returncode, "--ttl" in result.stderr), (64, True), "wrong usage exits with 64: --ttl " + value)
     lockfs("set", lock, "ttl=20")
     result = lockfs("run", "--ttl", "90s", lock, "true")
-    t.same((result.returncode, "lockfs set" in result.stderr), (77, True), "--ttl yields to the lock's own TTL")
+    t.same((result.returncode, "lockfs set" in result.stderr), (77, True), "--ttl is refused for a lock that has its own TTL")
 
 
 def grace(node):
     lock = node.path("grace")
     long_beats = Beats("long-grace")
-    overtime = beater(lock + "-long", long_beats, "TERM", ("--max-time", "2s", "--grace", "1h"))
+    overtime = start_heartbeat(lock + "-long", long_beats, "TERM", ("--max-time", "2s", "--grace", "1h"))
     t.ok(long_beats.has("TERM") and t.comes_true(lambda: long_beats.last() > long_beats.when("TERM") + TTL_S / 2),
-         "a long --grace applies while the lock is certain")
+         "a long --grace applies while the lease is being renewed")
     beats = Beats("grace")
-    process = beater(lock, beats, "TERM", ("--on-loss", "stop", "--grace", "1h"))
+    process = start_heartbeat(lock, beats, "TERM", ("--on-loss", "stop", "--grace", "1h"))
     job = subprocess.Popen([LOCKFS, "run", "--once-per", "3650d", node.path("doubt"), "-c", "echo; read line; true"],
                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     job.stdout.readline()
@@ -812,7 +815,7 @@ def slots(node):
 
 
 def left_files(node):
-    """--slots needs the name of a file that an earlier run has left."""
+    """--slots must create a directory where an earlier run has left a file."""
     lock = node.path("left--slots")
     holder = t.flock_file(lock, t.EXCLUSIVE)
     result = lockfs("run", "--slots", "8", lock, "true")
@@ -825,7 +828,7 @@ def left_files(node):
 
 
 def directory_goes(node):
-    """A lockfile that is a directory may go at any moment at which `run` looks at it."""
+    """A lockfile that is a directory may be removed at any point while `lockfs run` examines it."""
     claimed = node.path("files", "fleeting.lock")
     script = ("import os, sys\n"
               "while True:\n"
@@ -865,10 +868,10 @@ def retries(node):
 
 
 def stopped_service(node):
-    """The daemon ends, with the claim held."""
+    """The daemon is stopped while a command holds a lock."""
     lock = node.path("service.lock")
     beats = Beats("service")
-    process = beater(lock, beats, "TERM")
+    process = start_heartbeat(lock, beats, "TERM")
     node.begin_drain()
     t.same(lockfs("run", node.path("other.lock"), "--", "true").returncode, 69,
            "lockfs run exits with 69 while the daemon drains")
@@ -886,7 +889,7 @@ def stopped_service(node):
 def test():
     os.environ["RUN_TEST"] = t.base()
     node = t.Node("--ttl", str(TTL_S)).start()
-    for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
+    for part in (plainly, statuses, refusals, waiting, signals, signal_by_pid, streams, no_zombies,
                  left_behind, interrupted, earlier_children, suspended, stopped_group, hanging_keeper, cut_short,
                  max_time, own_ttl, slots, left_files, directory_goes, retries,
                  killed_runner, grace, killed_daemon, stopped_daemon, stopped_service):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Commands that wait through an outage end at once after an error that waiting cannot cure."""
+"""Tests that commands which retry during an outage fail at once on a permanent error, such as a read-only mount."""
 
 import os
 import socket
@@ -28,14 +28,14 @@ def lockfs(*words, setup="true", **variables):
                   "timeout", str(10 * t.SLOW), LOCKFS, *words], env=dict(os.environ, **variables))
 
 
-def ends(result, code, text, label):
+def check_result(result, code, text, label):
     if not t.same((result.returncode, text in result.stderr), (code, True), label):
         t.note(result.stderr)
 
 
 def read_only(node, view):
     def is_refused(label, *words, **named):
-        ends(lockfs(*words, **named), 77, "ReadWritePaths=" + view, label + " fails on a read-only view")
+        check_result(lockfs(*words, **named), 77, "ReadWritePaths=" + view, label + " fails on a read-only view")
 
     os.mkdir(node.path("directory"))
     must(LOCKFS, "run", *ONCE, node.path("done"), "true")
@@ -47,11 +47,11 @@ def read_only(node, view):
     is_refused("a job that is done, with --also,", "run", *ONCE, "--also", view + "/new", node.path("done"), "true")
     is_refused("log --follow", "log", "--follow", "--mount", view)
     t.same(lockfs("wait", view + "/done").returncode, 0, "wait works on a read-only view")
-    ends(lockfs("create", view + "/new"), 69, "ReadWritePaths=", "create names the remedy for a read-only view")
+    check_result(lockfs("create", view + "/new"), 69, "ReadWritePaths=", "create names the remedy for a read-only view")
     os.mkdir(node.path("files", "app"))
-    ends(lockfs("run", "--standby", node.path("files", "app", "x"), "true", M=node.mount,
-                setup="mount --bind $M/files/app $M/files/app; mount -o remount,bind,ro $M"),
-         77, "ReadWritePaths=%s\n" % node.mount, "a standby asks for the whole mount if only an ordinary directory is writable")
+    check_result(lockfs("run", "--standby", node.path("files", "app", "x"), "true", M=node.mount,
+                        setup="mount --bind $M/files/app $M/files/app; mount -o remount,bind,ro $M"),
+                 77, "ReadWritePaths=%s\n" % node.mount, "a standby asks for the whole mount if only an ordinary directory is writable")
 
     systemd = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     systemd.bind(t.base() + "/notify")
@@ -75,18 +75,18 @@ def mounted_later(node, view):
 
 def other_errors(node, view):
     for options in (("--standby",), (*ONCE, *RETRY)):
-        ends(lockfs("run", *options, t.base() + "/local", "true"), 69, "not on a lockfs",
-             "run %s does not wait in a local directory that has files" % options[0])
+        check_result(lockfs("run", *options, t.base() + "/local", "true"), 69, "not on a lockfs",
+                     "run %s does not wait in a local directory that has files" % options[0])
     job = ("run", "--once-per", "day", *RETRY)
     must(LOCKFS, *job, "--time-zone", "Asia/Tokyo", node.path("zone"), "true")
-    ends(lockfs(*job, node.path("zone"), "true", TZDIR=t.base()), 69, "tzdata", "a job does not wait for its time zone")
-    ends(lockfs(*LOCK, node.path("files", "manual")), 69, "manual", "lock does not wait where manual locks are impossible")
+    check_result(lockfs(*job, node.path("zone"), "true", TZDIR=t.base()), 69, "tzdata", "a job does not wait for its time zone")
+    check_result(lockfs(*LOCK, node.path("files", "manual")), 69, "manual", "lock does not wait where manual locks are impossible")
     names = dict(M=node.mount, V=view, P=directory("part"))
-    ends(lockfs("run", "--standby", names["P"] + "/file", "true", **names,
-                setup="touch $P/file; mount --bind $M/done $P/file; umount -lci $M $V"),
-         69, "only this one file", "a standby does not wait on a single bound file")
-    ends(lockfs(*LOCK, names["P"], setup="mount --bind $M/directory $P; umount -lci $M $V", **names),
-         69, "only part of this lockfs", "lock does not wait for control files that are not mounted")
+    check_result(lockfs("run", "--standby", names["P"] + "/file", "true", **names,
+                        setup="touch $P/file; mount --bind $M/done $P/file; umount -lci $M $V"),
+                 69, "only this one file", "a standby does not wait on a single bound file")
+    check_result(lockfs(*LOCK, names["P"], setup="mount --bind $M/directory $P; umount -lci $M $V", **names),
+                 69, "only part of this lockfs", "lock does not wait for control files that are not mounted")
 
 
 def test():

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""However a script under `lockfs run` is killed, its lock does not become free while the script's child still works."""
+"""Tests that the lock of `lockfs run` stays held while the child of a killed script is still running.
+
+The script is killed by PID, by name and by process group, under each form of `lockfs run`. A second run then
+checks whether it can get the lock while the child exists.
+"""
 
 import itertools
 import os
@@ -33,7 +37,7 @@ FORMS = {
 numbers = itertools.count()
 
 
-def lives(pid):
+def is_alive(pid):
     stat = t.outcome(t.cat, "/proc/%d/stat" % pid)
     return ") " in stat and ") Z" not in stat
 
@@ -65,7 +69,10 @@ class Job:
         return t.comes_true(has_spoken) and b"stays held" in self.said and b"(%d)" % self.child in self.said
 
     def next_holders(self, *options):
-        """The status of another run on each lock: 75 if it is held, 0 if it overlaps with the child, and otherwise 1."""
+        """
+        Tries another run on each lock, and returns the set of exit statuses: 75 if the lock is held, 0 if it
+        was granted while the child still runs, and 1 if it was granted after the child's exit.
+        """
         return {t.run([LOCKFS, "run", "--any-owner", *options, lock, "test", "-e", "/proc/%d/fd/0" % self.child]).returncode
                 for lock in self.locks}
 
@@ -83,7 +90,7 @@ def killed_script(node):
         for job in jobs:
             # A service's remaining processes are terminated, so there is no wait to report.
             is_service = job.form == "--standby"
-            t.same((is_service or job.names_child(), lives(job.child), job.next_holders("--try")), (True, True, {75}),
+            t.same((is_service or job.names_child(), is_alive(job.child), job.next_holders("--try")), (True, True, {75}),
                    "%s: the lock stays held for the child of a script that died of %s" % (job.form, number.name))
             t.same((job.finish(), job.next_holders("--try")), (-number if is_service else 128 + number, {1}),
                    "%s: the run ends with the child, and reports %s" % (job.form, number.name))
@@ -167,7 +174,7 @@ def running_check(node):
     job = Job(node, words="--check %s --check-every 1s LOCK SCRIPT" % check)
     pid = int(job.run.stderr.readline())
     kill_at_once(pgrep("-f", job.name))
-    if not t.ok(t.comes_true(lambda: not lives(pid)), "SIGKILL by the script's name leaves no health check running"):
+    if not t.ok(t.comes_true(lambda: not is_alive(pid)), "SIGKILL by the script's name leaves no health check running"):
         os.kill(pid, signal.SIGKILL)
     job.finish()
 
@@ -176,7 +183,7 @@ def suspended_run(node):
     job = Job(node)
     t.suspend(job.run.pid)
     kill_at_once(pgrep("-P", str(job.run.pid), "lockfs-keeper"))
-    t.wait_until(lambda: not lives(job.script))
+    t.wait_until(lambda: not is_alive(job.script))
     t.same(job.next_holders("--timeout", "0.5"), {75}, "a suspended run keeps the lock when its keeper is killed")
     job.run.send_signal(signal.SIGCONT)
     t.same((job.next_holders(), job.finish()), ({1}, 70), "the continued run kills the child before the lock is free")

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-`lockfs run` is as unobtrusive as flock(1). Each scene is played under both, typed into an interactive bash on a
-pseudoterminal, and must have the same outcome. lockfs(1) lists the intended differences, which run.t tests.
+"""Tests that `lockfs run` behaves like flock(1) with pipes, job control, terminals and signals.
+
+Each scenario is typed into an interactive bash twice, with $W set to either wrapper, and returns its actual
+and its expected result. lockfs(1) lists the intended differences, which run.t tests.
 """
 
 import os
@@ -47,7 +48,7 @@ class Scene:
         return t.comes_true(lambda: not self.is_held())
 
     def status(self):
-        """That of the latest command line, once the shell reads the terminal again."""
+        """Waits for the prompt, and returns the exit status of the last command line."""
         self.expect("ready> ")
         self.type("echo $? >status; echo no''ted\n")
         return int(self.lines("status")[0]) if self.expect("noted") and self.expect("ready> ") else None
@@ -192,7 +193,7 @@ def hangup(s):
 
 
 def signals_for_the_group(s):
-    """Each arrives once. The pause lets a second copy arrive before the next signal."""
+    """Each signal arrives exactly once. The test waits briefly after each, to catch a duplicate."""
     t.put(s.path("counter"), COUNTER, t.PLAIN)
     s.type("$W python3 counter notes\n")
     pid = s.pid_in("notes")
@@ -206,7 +207,7 @@ def signals_for_the_group(s):
 
 
 def deadly_signals_for_the_group(s):
-    """Those that `lockfs run` does not catch end it, too."""
+    """A fatal signal to the process group gives the usual exit status, whether or not `lockfs run` catches it."""
     numbers = [signal.Signals["SIG" + name] for name in "HUP INT QUIT ABRT USR1 USR2 TERM KILL ALRM PIPE".split()]
     outcomes = []
     for number in numbers:

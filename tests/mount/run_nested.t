@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""`lockfs run`, `lock` and `wait` inside a command that holds their lock."""
+"""Tests `lockfs run`, `lock` and `wait` inside a command that already holds their lock.
+
+The scripts in REFUSED would deadlock, so they must fail with a message. Those in GRANTED look similar, but
+must get the lock.
+"""
 
 import concurrent.futures
 import os
@@ -8,7 +12,7 @@ import lockfs_test as t
 
 ENDLESS = "already held by a process that started this command"
 USER = "setpriv --reuid=65534 --regid=65534 --clear-groups"
-# In these scripts, X and Y stand for locks of their own. Each has its exit status.
+# Each script with its expected exit status. $L is the tool, and X and Y are replaced by new lock names.
 REFUSED = {
     "a run in a run": ("$L run X -- $L run X true", 64),
     "a run in a script in a run": ("$L run X -c 'true; $L run X true; exit $?'", 64),

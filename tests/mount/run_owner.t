@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""`lockfs run` does not rely on a lock that another ordinary user can change."""
+"""Tests that `lockfs run` refuses a lock that another ordinary user could change, unless it has --any-owner.
+
+That user owns the lock, a parent directory or a symbolic link on the path, or takes it over during the wait.
+"""
 
 import os
 import subprocess
@@ -37,7 +40,7 @@ def locks(node, user):
     refused("a file in a user's lock", run(lock + "/x"), lock)
     refused("a user's lock as the working directory", run(".", cwd=lock), lock)
     refused("a user's lock for another user", run_as(t.Agent(uid=DAEMON), lock), lock)
-    runs("the owner runs under his own lock", run_as(user, lock))
+    runs("the owner can run under their own lock", run_as(user, lock))
     runs("--any-owner shares a user's lock", run("--any-owner", lock))
     refused("to make a lock in a user's lock", run("--slots", "2", lock + "/new"), lock)
     t.ok(not os.path.exists(lock + "/new"), "the refused --slots has made no lock")
@@ -51,7 +54,7 @@ def locks(node, user):
 def held_is_not_owned(node, user):
     for name in (t.UNLIMITED + "/plain.lock", "plain.lock", "files/plain.lock"):
         fd = user.acquire(node.path(name))
-        t.same(run("--try", node.path(name)).returncode, 75, "a user's claim or lockfile %s only holds it" % name)
+        t.same(run("--try", node.path(name)).returncode, 75, "a user's claim or lockfile %s counts as held, not as owned by that user" % name)
         user.unlink(node.path(name))
         user.close(fd)
 
@@ -73,27 +76,27 @@ def links_and_files(node, user):
     refused("root's symbolic link to a user's lock", run(t.base() + "/roots-link"), node.path("nightly.lock"))
     file = node.path("files", "job")
     user.close(user.plain(file))
-    refused("a user's ordinary file, which he can replace", run(file), file)
+    refused("an ordinary file that a user can replace", run(file), file)
     runs("run makes an ordinary file of its own", run(node.path("files", "own")))
 
 
 def files_in_root(node, user):
-    his, roots = node.path("his"), node.path("roots-file")
-    runs("a user makes a file in the root", run_as(user, his))
-    refused("a user's file in the root, which he can rename", run(his), his)
+    users_file, roots = node.path("his"), node.path("roots-file")
+    runs("a user makes a file in the root", run_as(user, users_file))
+    refused("a file in the root that a user can rename", run(users_file), users_file)
     runs("root makes a file in the root", run(roots))
-    traced = t.run(["strace", "-o", t.base() + "/trace", "-P", his, LOCKFS, "run", "--any-owner", his, "true"],
+    traced = t.run(["strace", "-o", t.base() + "/trace", "-P", users_file, LOCKFS, "run", "--any-owner", users_file, "true"],
                    env=dict(os.environ, ASAN_OPTIONS="detect_leaks=0"))
     opens = [line for line in t.cat(t.base() + "/trace").splitlines() if line.startswith("open")]
     t.same((traced.returncode, ["O_CREAT" in line for line in opens]), (0, [False]),
            "--any-owner opens a user's file without O_CREAT, which fs.protected_regular refuses")
-    runs("--any-owner runs under a file that may only be read", run_as(t.Agent(uid=DAEMON), "--any-owner", his))
+    runs("--any-owner runs under a file that may only be read", run_as(t.Agent(uid=DAEMON), "--any-owner", users_file))
     runs("a user runs under root's file", run_as(user, roots))
     os.chmod(roots, 0o600)
     result = run_as(user, roots)
     t.same((result.returncode, "read permission" in result.stderr), (77, True),
            "run exits with 77 for a file that the user cannot read")
-    runs("a user's idle file makes way for root's --slots", run("--slots", "2", his))
+    runs("root's --slots replaces a user's idle file", run("--slots", "2", users_file))
 
 
 def records(node, user):
@@ -105,14 +108,14 @@ def records(node, user):
         if not is_first:
             t.run([LOCKFS, "run", "--any-owner", *once, lock, "false"])
         runs("a user does the job " + name, run_as(user, "--any-owner", *once, lock))
-        t.same(run("--any-owner", *once, lock).returncode, 75, "--any-owner believes a user's success in " + name)
+        t.same(run("--any-owner", *once, lock).returncode, 75, "--any-owner accepts a user's success in " + name)
         result = run(*once, lock)
         t.same((result.returncode, result.stdout, "--any-owner" in result.stderr),
-               (0, "ran\n", False) if is_first else (77, "", True), "root does not believe a user's success in " + name)
+               (0, "ran\n", False) if is_first else (77, "", True), "root does not accept a user's success in " + name)
 
 
 def while_waiting(node, path, change):
-    """The result of a run whose lock is changed between its first check and its grant."""
+    """Calls change() while a run waits for the lock, after it has checked the owner. Returns the run's result."""
     fd = t.flock_file(path, t.EXCLUSIVE)
     job = subprocess.Popen([LOCKFS, "run", path, "echo", "ran"], text=True, stdout=subprocess.PIPE,
                            stderr=subprocess.PIPE)

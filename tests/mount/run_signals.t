@@ -1,5 +1,10 @@
 #!/usr/bin/python3 -B
-"""Which processes of `lockfs run` get a signal, and how often. tests/system/nginx.t has a real service and supervisor."""
+"""Tests that a signal reaches the command of `lockfs run` exactly once, whichever processes it was sent to.
+
+The test signals combinations of `lockfs run`, its helper processes (the keeper, the probe and the probe's
+child, the sentinel) and a command that logs each signal. tests/system/nginx.t uses a real service and
+supervisor.
+"""
 
 import itertools
 import os
@@ -32,7 +37,10 @@ def children(pid):
 
 
 def send(*pids, number=SIGTERM):
-    """Returns whether the machine was fast enough for lockfs to take the signals as one. A PID may be given by a function."""
+    """
+    Signals each process in turn. Returns whether that was fast enough for lockfs to treat the signals as one.
+    An element of `pids` may be a function that returns the PID.
+    """
     pids = [pid() if callable(pid) else pid for pid in pids]
     began_s = time.monotonic()
     for pid in pids:
@@ -57,7 +65,7 @@ class Service:
         self.forget()
 
     def sentinel(self):
-        """The probe replaces its child after each signal."""
+        """Returns the PID of the probe's current child, which is replaced after each signal."""
         return t.wait_until(lambda: len(pids := children(self.probe)) == 1 and pids[0])
 
     def notes(self, name):
@@ -68,7 +76,10 @@ class Service:
             os.truncate(self.path + name, 0)
 
     def received(self, addressed=("main", "worker")):
-        """The new signals of both processes. Signals are forwarded in order, so a SIGWINCH marks their end."""
+        """
+        Returns the signals that each process got since the last call. Signals are forwarded in order, so
+        SIGWINCH marks the end.
+        """
         os.kill(self.run, SIGWINCH)
         t.wait_until(lambda: all(SIGWINCH in self.notes(name) for name in addressed))
         result = [[number for number in self.notes(name) if number != SIGWINCH] for name in ("main", "worker")]

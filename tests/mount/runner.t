@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""Tests the test runner: it retries only failures that bad timing can explain and hides none, no wait can time
-out unnoticed, and no test leaves anything behind."""
+"""Tests tests/lib/run_test and lockfs_test.py, by running small generated tests that pass, fail or crash.
+
+Only failures that unlucky timing could explain may be retried, and they must still be reported. No wait may
+time out unnoticed, and no test may leave anything behind.
+"""
 
 import glob
 import os
@@ -13,7 +16,7 @@ import lockfs_test as t
 
 RUNNER = t.REPOSITORY + "/tests/lib/run_test"
 
-# The test under test. It knows the number of its `run`, and whether the runner lets it run `alone`.
+# The template of a generated test. In its body, `run` counts its runs, and `alone` tells whether it runs alone.
 SCRIPT = """#!/usr/bin/python3 -B
 import os, sys
 import lockfs_test as t
@@ -92,7 +95,7 @@ def crashes():
 
 
 def leftovers():
-    """The test starts a daemon and a detached process, and then meets its end."""
+    """A generated test starts a daemon and a detached process, and then ends in one of several ways."""
     begin = ("node = t.Node(mount=t.base() + '/srv/locks').start(); t.shell('setsid sleep 987 >/dev/null 2>&1 &'); "
              "t.put(t.BUILD + '/begun', '', t.PLAIN); ")
     for what, end, number in (("has passed", "t.ok(True, 'x')", 0),
@@ -128,7 +131,7 @@ def turns():
 
 
 def summary(body):
-    """The exit code of .ci/run for one test, and the lines of its output after the last step."""
+    """Runs .ci/run on one generated test. Returns its exit code, and the lines of its summary."""
     tree = Tree(body)
     shutil.copytree(t.REPOSITORY + "/.ci", tree.top + "/.ci")
     write_program(tree.top + "/packaging/install_packages", "#!/bin/sh\n")

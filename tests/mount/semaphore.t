@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""A lock with `.limit` N admits N holders at once, whether they use O_EXCL, flock or fcntl, on any of its files."""
+"""Tests that a lock with `.limit` N admits N holders at once, whether they use O_EXCL, flock or fcntl, on any of
+its files.
+"""
 
 import fcntl
 import os
@@ -12,7 +14,7 @@ ROUNDS = 40
 
 
 class Lock:
-    """A lock of a certain limit."""
+    """A new lock directory with the given limit."""
 
     def __init__(self, node, name, limit):
         self.path = node.path(name)
@@ -53,7 +55,7 @@ def by_creating(node):
     lock = Lock(node, "creating", 3)
     agents = [t.Agent() for _ in range(4)]
     fds = [agent.acquire(lock.file(name)) for agent, name in zip(agents, "abc")]
-    t.same(lock.holders(), [agent.pid for agent in agents[:3]], "a semaphore of three admits three claims by creating")
+    t.same(lock.holders(), [agent.pid for agent in agents[:3]], "a semaphore of three admits three O_EXCL claims")
     tokens = [agent.token_of(fd) for agent, fd in zip(agents, fds)]
     t.same(tokens, sorted(set(tokens)), "the holders of a semaphore have increasing tokens")
     t.fails("EEXIST", "O_EXCL of a free name in a full semaphore", agents[3].acquire, lock.file("d"))
@@ -86,7 +88,7 @@ def _second_of_a_name(agent, lock, held):
 
 
 def tokens(node):
-    """What `token` tells, to the holders and to bystanders."""
+    """Tests what holders and other processes read from `token`."""
     lock = Lock(node, "tokens", 3)
     t.fails("ENOENT", "a read of `token` of a free semaphore", t.cat, lock.file("token"))
     a, b, c, bystander = agents = [t.Agent() for _ in range(4)]
@@ -191,7 +193,7 @@ def waiting(node):
            "the waiter is granted after a holder's death")
     close_all(agents)
 
-    # A mutex becomes a semaphore under those that wait, and its shared waiters come together.
+    # Raise the limit of a mutex that has waiters. Adjacent shared waiters are granted together.
     lock.set_limit(1)
     agents = [t.Agent() for _ in range(5)]
     fds = [agent.plain(lock.file("g%d" % i)) for i, agent in enumerate(agents)]
@@ -212,7 +214,7 @@ def waiting(node):
 
 
 def ranges(node):
-    """fcntl: whole files only, and the same limit for all kinds."""
+    """In a semaphore, fcntl can lock only whole files, and counts against the same limit as other claims."""
     lock = Lock(node, "ranges", 2)
     a, b, c = agents = [t.Agent() for _ in range(3)]
     fa, fb, fc = [agent.plain(lock.file("f")) for agent in agents]
@@ -237,7 +239,7 @@ def _lock_a_byte(lock):
         os.close(fd)
 
 
-def refused_for_nothing(node):
+def refusals_write_nothing(node):
     """A refused request adds no entry to the log."""
     full = Lock(node, "full", 2)
     mutex = Lock(node, "mutex", 1)
@@ -255,7 +257,7 @@ def refused_for_nothing(node):
             ("flock LOCK_NB", "EAGAIN", lambda: b.flock(fm, t.EXCLUSIVE | t.NONBLOCK)),
             ("a shared flock", "EAGAIN", lambda: b.flock(fm, t.SHARED | t.NONBLOCK)),
             ("flock, a full semaphore", "EAGAIN", lambda: b.flock(ff, t.EXCLUSIVE | t.NONBLOCK)),
-            ("mkdir of what there is", "EEXIST", lambda: b.mkdir(mutex.path))):
+            ("mkdir of an existing lock", "EEXIST", lambda: b.mkdir(mutex.path))):
         before = t.status(node)["last_index"]
         got = {t.outcome(call) for _ in range(20)}
         t.same((got, int(t.status(node)["last_index"]) - int(before)), ({errno_name}, 0),
@@ -274,7 +276,7 @@ def never_more(node):
     while not all(agent.ready() for agent in agents):
         rows = t.rows(lock.file("holders"))
         holders = max(holders, len(rows))
-        time.sleep(0.001)  # not to synchronise: to look now and again
+        time.sleep(0.001)  # the sampling interval
     results = [agent.finish() for agent in agents]
     most = max(seen for seen, _ in results)
     t.ok(most <= 3, "the holders of a semaphore of three never count more than three")
@@ -286,7 +288,10 @@ def never_more(node):
 
 
 def hold_often(path, inside, number, seed, rounds):
-    """Takes the semaphore again and again. Each holder has a file in `inside`, a plain folder."""
+    """
+    Takes the semaphore repeatedly. Holders count each other by creating files in the local directory
+    `inside`. Returns the highest count and the number of grants.
+    """
     rng = random.Random(seed)
     os.makedirs(inside, exist_ok=True)
     most = got = 0
@@ -303,7 +308,7 @@ def hold_often(path, inside, number, seed, rounds):
         got += 1
         os.close(os.open(mine, os.O_CREAT | os.O_WRONLY))
         most = max(most, len(os.listdir(inside)))
-        time.sleep(rng.random() * 0.003)  # not to synchronise: so that several are inside
+        time.sleep(rng.random() * 0.003)  # hold the slot long enough to overlap with others
         os.unlink(mine)
         os.close(fd)
     return most, got
@@ -312,7 +317,7 @@ def hold_often(path, inside, number, seed, rounds):
 def test():
     t.AGENT_CALLS["hold_often"] = hold_often
     node = t.Node("--drain-timeout", "5").start().make_unlimited()
-    for part in (by_creating, tokens, sharing, waiting, ranges, refused_for_nothing,
+    for part in (by_creating, tokens, sharing, waiting, ranges, refusals_write_nothing,
                  never_more):
         t.note(part.__name__)
         part(node)

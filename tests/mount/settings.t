@@ -14,12 +14,12 @@ def settings(path):
 
 
 def put(path, name, value):
-    """As `echo VALUE > FILE` does it."""
+    """Writes a setting as `echo VALUE > FILE` does. Returns the number of bytes, or the name of the errno."""
     return t.outcome(t.put, path + "/" + name, value + "\n")
 
 
 def refused(path, name, errno_name, values):
-    """These values are refused, and the setting stays as it was."""
+    """Checks that these values are refused, and leave the settings unchanged."""
     before = settings(path)
     got = {value: put(path, name, value) for value in values}
     t.same(got, dict.fromkeys(values, errno_name), "%s refuses invalid values with %s"
@@ -41,7 +41,7 @@ def values(node):
             t.same((written, t.cat(path + "/" + name)), (len(text) + 1, shown + "\n"),
                    "%s can be %s" % (name, text))
     t.same(t.shell('echo " 3 " > "$f/.limit" && printf 30 > "$f/.ttl" && echo 4 >> "$f/.delay"',
-                   f=path).returncode, 0, "a shell sets them, by echo, printf and >>")
+                   f=path).returncode, 0, "a shell can write settings with echo, printf and >>")
     t.same((t.cat(path + "/.limit"), t.cat(path + "/.ttl"), t.cat(path + "/.delay")),
            ("3\n", "30\n", "4\n"), "the settings have the values that the shell wrote")
     t.same(t.shell(': > "$f/.limit"; true < "$f/.ttl"', f=path).returncode, 0,
@@ -136,7 +136,7 @@ def of_the_root(node):
 
 
 def while_held(node):
-    """What is held and waited for bounds what the limit can be."""
+    """The current holders and waiters restrict how the limit can be changed."""
     path = node.path("held")
     os.mkdir(path)
     put(path, ".limit", "3")
@@ -160,7 +160,7 @@ def while_held(node):
         agent.kill()
     t.ok(t.comes_true(lambda: put(path, ".limit", "1") == 2), "an unlimited lock without holders can become a mutex")
 
-    # A queue is not empty while nobody holds only for a moment: so it is made behind a holder.
+    # Now change the settings while a waiter is queued behind two shared holders.
     a, b, c = agents = [t.Agent() for _ in range(3)]
     fa = a.flock_file(path + "/x", t.SHARED)
     fb = b.flock_file(path + "/y", t.SHARED)
@@ -208,17 +208,17 @@ def restarts(node):
     os.rmdir(node.path("free"))
 
 
-# What a node counts of a TTL (--max-drift).
-COUNTS = 1 / 1.05
+# The fraction of a TTL that a node relies on, after allowing for --max-drift.
+USABLE_FRACTION = 1 / 1.05
 
 
 def is_lease(left_ms, ttl):
-    """What is left of it right after a renewal, which comes every third of it at least."""
-    return lambda: 0.85 * ttl * COUNTS < left_ms() / 1000 <= ttl * COUNTS
+    """Returns a condition that is true just after a lease with this TTL has been renewed."""
+    return lambda: 0.85 * ttl * USABLE_FRACTION < left_ms() / 1000 <= ttl * USABLE_FRACTION
 
 
 def lease(node):
-    """LOCKFS_IOC_LEASE goes by the `.ttl` of the time of the grant."""
+    """The lease that LOCKFS_IOC_LEASE reports follows the `.ttl` that applied at the grant."""
     path = node.path("lease")
     os.mkdir(path)
 
@@ -233,7 +233,7 @@ def lease(node):
     for ttl in (3600, 20, 5, 7.5):
         put(path, ".ttl", str(ttl))
         fd = t.acquire(path + "/x")
-        lasts(fd, ttl, "a claim by creating gets a lease of %s seconds" % ttl)
+        lasts(fd, ttl, "an O_EXCL claim gets a lease of %s seconds" % ttl)
         put(path, ".ttl", "20")
         t.flock(fd, t.EXCLUSIVE | t.NONBLOCK)
         lasts(fd, min(ttl, 20), "a handle with two claims has the shorter lease")
@@ -259,7 +259,7 @@ def lease(node):
 
 
 def names(node):
-    """What .limit changes about names: dot files, and the listing of control files."""
+    """`.limit` determines whether dot files can be claimed, and whether control files are listed."""
     path = node.path("names")
     os.mkdir(path)
     put(path, ".limit", "unlimited")

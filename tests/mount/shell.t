@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Unmodified shell scripts take locks: bash, dash, and flock(1) of util-linux."""
+"""Tests the usual locking idioms of shell scripts, by running them with bash, dash and util-linux's flock(1)."""
 
 import os
 import signal
@@ -12,7 +12,7 @@ NOCLOBBER = 'set -C; command exec 9> "$LOCK" || exit 75\n'
 
 
 def noclobber(node, program):
-    """`set -C; command exec 9>` acquires by creating."""
+    """With `set -C`, the redirection `exec 9>` uses O_EXCL, and so acquires the lock."""
     os.mkdir(node.path(program))
     lock = node.path(program, "web1")
 
@@ -42,7 +42,7 @@ def noclobber(node, program):
             if [ -n "$(cat "$HOLDERS")" ]; then exit 9; fi
             i=$((i + 1))
         done""" % NOCLOBBER)
-    t.same(result.returncode, 0, program + ": `exec 9>&-; cat holders` never names the closed one")
+    t.same(result.returncode, 0, program + ": `exec 9>&-; cat holders` never lists the closed claim")
 
 
 def inheritance(node):
@@ -97,7 +97,7 @@ def flock_program(node):
         pid, line = result.stdout.splitlines()
         t.same((t.Row(line).pid, t.Row(line).command), (int(pid), program), program + ": the script is shown as the holder, not flock")
     result = shell('exec 9>"$F"; flock -n 9 && flock -n 9')
-    t.same(result.returncode, 0, "locking again what one holds is fine")
+    t.same(result.returncode, 0, "flock succeeds again on a descriptor that already holds the lock")
 
     result = shell('flock "$F" sh -c "sleep 1000 >&- 2>&- & echo \\$!"')
     child = int(result.stdout)
@@ -111,7 +111,7 @@ def flock_program(node):
 
 
 def waiting(node):
-    """flock(1) waits, and stops waiting."""
+    """A waiting flock(1) can be interrupted, killed or granted the lock."""
     os.mkdir(node.path("wait"))
     lock, waiters = node.path("wait", "x"), node.path("wait", "waiters")
     holder = t.Agent()
@@ -154,7 +154,7 @@ def makes_directories(node):
 
 
 def refusals(node):
-    """What is no lock fails loudly."""
+    """Writing to a file in a lock without claiming it fails with a visible error."""
     os.mkdir(node.path("dir"))
 
     for program in ("bash", "dash"):
@@ -167,7 +167,7 @@ def refusals(node):
 
 
 def loops(node):
-    """What was closed can be had at once, by this process and by others of the node."""
+    """After a close, any process on the same node can acquire the lock at once."""
     os.mkdir(node.path("loop"))
     path = node.path("loop", "x")
     refused = 0

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""A snapshot lets the daemon truncate its log without losing any state."""
+"""Tests that snapshots let the daemon truncate its log without losing any state.
+
+A low --snapshot-log-bytes causes frequent snapshots under load. The daemon is then restarted, killed at
+random moments, and given damaged snapshots.
+"""
 
 import os
 import random
@@ -34,16 +38,19 @@ def used(node):
     return total
 
 
-def last_number(node):
+def last_token(node):
     return int(re.search(r"^token (\d+)$", t.cat(node.path(".lockfs", "status")), re.MULTILINE)[1])
 
 
-def number_of_one_more(node):
-    """Returns the token of a claim by a process that has ended, so that no restart makes it a loser."""
+def new_token(node):
+    """
+    Takes one more claim and returns its token. The holder is killed, so that no restart can make it lose the
+    claim.
+    """
     agent = t.Agent()
-    number = agent.token_of(agent.acquire(node.path("kept", "x")))
+    token = agent.token_of(agent.acquire(node.path("kept", "x")))
     agent.kill()
-    return number
+    return token
 
 
 def churn(node):
@@ -59,38 +66,38 @@ def bounded():
     os.mkdir(node.path("kept"), 0o750)
     os.mkdir(node.path("kept", "inner"))
     os.chown(node.path("kept", "inner"), 1, 2)
-    number = number_of_one_more(node)
+    token = new_token(node)
     seen, most = set(), 0
     for _ in range(6):
         if not t.ok(churn(node), "%d cycles by %d processes succeed" % (CYCLES, PROCESSES)):
             break
         seen.update(snapshots(node))
         most = max(most, used(node))
-    t.note("log files %s, %d bytes at most; last number %d" % (
-        logs(node), most, last_number(node)))
+    t.note("log files %s, %d bytes at most; last token %d" % (
+        logs(node), most, last_token(node)))
     t.ok(len(seen) >= 5, "there were many snapshots")
-    t.ok(logs(node)[0] != "log-0000000000000001", "the log was cut off at its front")
+    t.ok(logs(node)[0] != "log-0000000000000001", "the oldest log segment was removed")
     t.ok(most < 6 * SEGMENT, "the data directory stays below six segments")
     t.ok(t.comes_true(lambda: len(snapshots(node)) == 1), "one snapshot is kept")
-    last = last_number(node)
+    last = last_token(node)
     for how in ("stop", "kill"):
         getattr(node, how)()
         node.start()
-        t.same(last_number(node), last, how + ": the last token is known after the restart")
-        t.same(int(t.cat(node.path("kept", "last"))), number,
+        t.same(last_token(node), last, how + ": the last token is known after the restart")
+        t.same(int(t.cat(node.path("kept", "last"))), token,
                how + ": the last token of a long unused lock is known after the restart")
         one, two = os.stat(node.path("kept")), os.stat(node.path("kept", "inner"))
         t.same((one.st_mode & 0o777, two.st_uid, two.st_gid), (0o750, 1, 2),
                how + ": modes and owners are known after the restart")
-        number = number_of_one_more(node)
-        t.ok(number > last, how + ": tokens grow after the restart")
-        last = last_number(node)
+        token = new_token(node)
+        t.ok(token > last, how + ": tokens grow after the restart")
+        last = last_token(node)
     return node
 
 
 def refusals(node):
-    """A snapshot that is damaged or gone: no start without what was in it."""
-    last = last_number(node)
+    """The daemon refuses to start if its snapshot is damaged or missing."""
+    last = last_token(node)
     node.stop()
     name = os.path.join(node.data, snapshots(node)[0])
     with open(name, "rb") as file:
@@ -113,14 +120,14 @@ def refusals(node):
     with open(unfinished, "wb") as file:
         file.write(good[:100])
     node.start()
-    # The daemon may be writing one of its own.
+    # Check only this name, since the daemon may already be writing a new snapshot.
     t.ok(not os.path.exists(unfinished), "an unfinished snapshot is removed at the start")
-    t.ok(last_number(node) >= last, "the daemon starts from the finished snapshot")
+    t.ok(last_token(node) >= last, "the daemon starts from the finished snapshot")
     node.stop()
 
 
 def killed():
-    """kill -9 while one snapshot follows the other."""
+    """Kills the daemon repeatedly while it takes one snapshot after another."""
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
     rng = random.Random(seed)
@@ -134,7 +141,7 @@ def killed():
         for _ in range(KILLS):
             first = int(t.cat(node.path("lock", "last")))
             t.wait_until(lambda: int(t.cat(node.path("lock", "last"))) >= first + 20)
-            time.sleep(rng.random() * 0.05)  # not to synchronise: any moment is a good one
+            time.sleep(rng.random() * 0.05)  # kill at a random moment
             node.kill()
             unfinished += len(files(node, r"snapshot-\d+\.new"))
             starts.update(snapshots(node))
@@ -144,15 +151,15 @@ def killed():
             worker.terminate()
         codes = [worker.wait(60 * t.SLOW) for worker in workers]
     t.same(codes, [0] * WORKERS, "all workers exit with 0")
-    numbers = []
+    tokens = []
     for path in journals:
         with open(path) as file:
-            numbers += [int(line.split()[0]) for line in file if not line.startswith("#")]
+            tokens += [int(line.split()[0]) for line in file if not line.startswith("#")]
     t.note("%d grants; %d kills, %d of them during a snapshot, %d snapshots to start from" % (
-        len(numbers), KILLS, unfinished, len(starts)))
+        len(tokens), KILLS, unfinished, len(starts)))
     t.ok(len(starts) > KILLS / 2, "the daemon starts from snapshots")
-    t.same(len(set(numbers)), len(numbers), "no token was given twice")
-    t.ok(max(numbers) <= int(t.cat(node.path("lock", "last"))), "no token is forgotten across kills during snapshots")
+    t.same(len(set(tokens)), len(tokens), "no token was given twice")
+    t.ok(max(tokens) <= int(t.cat(node.path("lock", "last"))), "no token is forgotten across kills during snapshots")
     t.same((t.cat(node.path("lock", "holders")), t.cat(node.path("lock", "waiters"))), ("", ""),
            "no holder and no waiter is left after the kills")
     node.stop()

@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Standbys: `lockfs run --standby` and `--check`, and how their waits are shown."""
+"""Tests `lockfs run --standby` and `--check`, and how the wait of a standby is shown.
+
+The test plays the service manager and reads NOTIFY_SOCKET. tests/system/singleton.t uses the real systemd.
+"""
 
 import fcntl
 import json
@@ -15,7 +18,8 @@ import time
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-# It notes its start and each SIGHUP. The worker does not catch that signal, and ignores SIGTERM.
+# A service that logs its start and each SIGHUP in $NOTES. It has a worker, which SIGHUP would kill, and a
+# detached child that ignores SIGTERM.
 SERVICE = """
     setsid sh -c 'trap "" TERM; echo $$ >$NOTES.detached; exec sleep 1000' &
     sleep 1000 & echo $! >$NOTES.worker
@@ -24,7 +28,7 @@ SERVICE = """
     echo start >>$NOTES
     while :; do wait; done
 """
-# It sends what a service of Type=notify would, as another user.
+# A service that switches to another user, and then sends the messages of Type=notify.
 NOTIFIER = r"""
 import os, socket, time
 address = os.environ["NOTIFY_SOCKET"]
@@ -40,12 +44,12 @@ time.sleep(1000)
 IOC_STANDBY = 1 << 30 | 4 << 16 | ord("L") << 8 | 18
 
 
-def lives(pid):
+def is_alive(pid):
     return t.outcome(t.cat, "/proc/%d/stat" % pid).rpartition(")")[2].split()[0] not in ("ENOENT", "ESRCH", "Z")
 
 
 class Unit:
-    """`lockfs run`, and the messages that its service manager gets. `exports` may use $$, which is its pid."""
+    """A `lockfs run`, and the messages that it sends to its service manager. In `exports`, $$ is its PID."""
 
     def __init__(self, name, *args, exports="A=1"):
         self.path = os.path.join(t.base(), name)
@@ -59,20 +63,20 @@ class Unit:
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 env=dict(os.environ, NOTIFY_SOCKET=self.path + ".socket", NOTES=self.path, SHELL="/bin/sh"))
 
-    def told(self):
+    def received(self):
         while isinstance(got := t.outcome(socket.recv_fds, self.manager, 4096, 8), tuple):
             self.messages.append(got[0].decode())
             self.files += got[1]
         return self.messages
 
-    def tells(self, begin):
-        return t.comes_true(lambda: any(message.startswith(begin) for message in self.told()))
+    def sends(self, begin):
+        return t.comes_true(lambda: any(message.startswith(begin) for message in self.received()))
 
     def notes(self):
         return t.cat(self.path).split()
 
     def has_noted(self, word, count=1):
-        return t.comes_true(lambda: self.told() is not None and self.notes().count(word) >= count)
+        return t.comes_true(lambda: self.received() is not None and self.notes().count(word) >= count)
 
     def pid_of(self, name):
         return int(t.cat("%s.%s" % (self.path, name)))
@@ -89,7 +93,7 @@ class Unit:
 
 
 def successor(lock, *pids):
-    """The next holder, which succeeds if none of the processes is left."""
+    """Queues another run for the lock. Its command succeeds only if none of `pids` exists any more."""
     count = len(t.rows(lock + "/waiters"))
     process = subprocess.Popen([LOCKFS, "run", lock, "sh", "-c", "for p; do ! kill -0 $p 2>&- || exit 1; done",
                                 "sh", *map(str, pids)])
@@ -101,27 +105,27 @@ def failover(node):
     lock = node.path("failover")
     os.mkdir(lock)
     first = Unit("first", "--standby", "--grace", "500ms", lock, "-c", SERVICE)
-    t.ok(first.has_noted("start") and first.tells("STATUS=active, holds " + lock), "a holder reports that it is active")
+    t.ok(first.has_noted("start") and first.sends("STATUS=active, holds " + lock), "a holder reports that it is active")
     second = Unit("second", "--standby", "--start-up", "1s", lock, "-c",
                   "[ $WATCHDOG_PID.$LISTEN_PID = $$.$$ ] && echo own >>$NOTES; exec sleep 1000",
                   exports="WATCHDOG_USEC=5000000 WATCHDOG_PID=$$ LISTEN_PID=$$")
-    t.ok(second.tells("STATUS=standby, held by sh"), "a standby reports who holds the lock")
-    t.same([message for message in second.told() if "STATUS" not in message], ["WATCHDOG_USEC=0", "READY=1"],
+    t.ok(second.sends("STATUS=standby, held by sh"), "a standby reports who holds the lock")
+    t.same([message for message in second.received() if "STATUS" not in message], ["WATCHDOG_USEC=0", "READY=1"],
            "a standby turns the watchdog off, and then reports readiness")
     t.ok(": standby, held by sh" in second.log(), "a standby logs who holds the lock")
     t.same(t.rows(lock + "/waiters")[0].marks, ["standby"], "--standby marks the wait")
     third = Unit("third", "--standby", lock, "true")
-    t.same((third.tells("READY=1"), third.stop()), (True, -signal.SIGTERM), "a stop of a standby is clean")
+    t.same((third.sends("READY=1"), third.stop()), (True, -signal.SIGTERM), "a stop of a standby is clean")
 
     for unit in (first, second):
         unit.process.send_signal(signal.SIGHUP)
-    t.ok(first.has_noted("HUP") and lives(first.pid_of("worker")), "SIGHUP reaches only the main process of a service")
+    t.ok(first.has_noted("HUP") and is_alive(first.pid_of("worker")), "SIGHUP reaches only the main process of a service")
     t.same(first.stop(), -signal.SIGTERM, "a stop of a service is clean")
-    t.ok(first.tells("STATUS=stopping, then releasing"), "a service that is told to stop reports that")
-    t.ok(not lives(first.pid_of("detached")) and "left" not in first.log(), "a stop ends all processes of a service")
+    t.ok(first.sends("STATUS=stopping, then releasing"), "a service that is told to stop reports that")
+    t.ok(not is_alive(first.pid_of("detached")) and "left" not in first.log(), "a stop ends all processes of a service")
     t.ok(second.has_noted("own"), "a standby outlasts SIGHUP, takes over, and hands sockets and watchdog to its command")
-    t.ok(second.tells("WATCHDOG_USEC=5000000"), "the watchdog is turned on again after --start-up")
-    t.ok([message for message in second.told() if "STATUS" in message][-1].startswith("STATUS=active"),
+    t.ok(second.sends("WATCHDOG_USEC=5000000"), "the watchdog is turned on again after --start-up")
+    t.ok([message for message in second.received() if "STATUS" in message][-1].startswith("STATUS=active"),
          "a standby that has taken over reports that it is active")
     second.stop()
 
@@ -130,16 +134,16 @@ def notifications(node):
     lock = node.path("notifications")
     holder = t.flock_file(lock, t.EXCLUSIVE)
     unit = Unit("notifier", "--standby", lock, sys.executable, "-c", NOTIFIER, exports="WATCHDOG_USEC=5000000")
-    t.ok(unit.tells("READY=1"), "a standby is ready")
+    t.ok(unit.sends("READY=1"), "a standby is ready")
     os.close(holder)
-    t.ok(unit.tells("WATCHDOG_USEC=5000000"), "the watchdog is turned on again when the service is ready")
-    t.ok("READY=1\n" in unit.told(), "the readiness of a service is passed on without its MAINPID=")
-    t.ok(t.comes_true(lambda: unit.told() and len(unit.files) == 4), "the descriptors of a service are passed on")
-    for uid, word in ((65534, "stranger"), (0, "owner")):
+    t.ok(unit.sends("WATCHDOG_USEC=5000000"), "the watchdog is turned on again when the service is ready")
+    t.ok("READY=1\n" in unit.received(), "the readiness of a service is passed on without its MAINPID=")
+    t.ok(t.comes_true(lambda: unit.received() and len(unit.files) == 4), "the descriptors of a service are passed on")
+    for uid, word in ((65534, "unrelated"), (0, "owner")):
         t.run([sys.executable, "-c", "import os, socket; os.setuid(%d); socket.socket(type=socket.SOCK_DGRAM, family=socket.AF_UNIX)"
                ".sendto(b'STATUS=%s', '\\x00%s')" % (uid, word, unit.log().split()[-1])])
-    t.same((unit.tells("STATUS=owner"), "STATUS=stranger" in unit.told()), (True, False),
-           "another user's process cannot speak for a service")
+    t.same((unit.sends("STATUS=owner"), "STATUS=unrelated" in unit.received()), (True, False),
+           "notifications from another user's process are not passed on")
     unit.stop()
 
 
@@ -170,9 +174,9 @@ def ends(node):
 
     unit = Unit("forking", "--standby", "--wait-all", "--grace", "300ms", lock, "sh", "-c",
                 'echo $$ >$NOTES.main; setsid sh -c "$0" &', SERVICE)
-    t.ok(unit.has_noted("start") and t.comes_true(lambda: not lives(unit.pid_of("main"))), "a service forks")
+    t.ok(unit.has_noted("start") and t.comes_true(lambda: not is_alive(unit.pid_of("main"))), "a service forks")
     t.wait_until(lambda: unit.process.send_signal(signal.SIGHUP) or "HUP" in unit.notes())
-    t.ok("HUP" in unit.notes() and lives(unit.pid_of("worker")), "SIGHUP reaches only the master of a forking service")
+    t.ok("HUP" in unit.notes() and is_alive(unit.pid_of("worker")), "SIGHUP reaches only the master of a forking service")
     after = successor(lock, unit.pid_of("worker"), unit.pid_of("detached"))
     t.same((unit.stop(), after.wait()), (-signal.SIGTERM, 0), "a forking service stops cleanly before the lock is free")
 
@@ -181,7 +185,7 @@ def ends(node):
     waiter = t.Agent().begin("flock_file", lock + "/next", t.EXCLUSIVE)
     unit.process.kill()
     waiter.finish()
-    t.same([name for name in ("worker", "detached") if lives(unit.pid_of(name))], [],
+    t.same([name for name in ("worker", "detached") if is_alive(unit.pid_of(name))], [],
            "a forking service whose run is killed ends before the lock is free")
     waiter.kill()
 
@@ -192,7 +196,7 @@ def checks(node):
         return Unit(name, "--check", "echo check >>$NOTES; " + check, "--check-every", "%dms" % (300 * t.SLOW),
                     *options, node.path(name), "-c", service)
 
-    unhealthy = checked("sick", "[ ! -e $NOTES.sick ] || { echo failed >>$NOTES; exit 7; }", "--grace", "500ms", "--record",
+    unhealthy = checked("unhealthy", "[ ! -e $NOTES.unhealthy ] || { echo failed >>$NOTES; exit 7; }", "--grace", "500ms", "--record",
                    service=SERVICE)
     hanging = checked("hanging", "setsid sleep 1000 & echo $! >$NOTES.left; wait", "--start-up", "0",
                       service="trap 'exit 0' TERM; sleep 1000 & wait")
@@ -207,23 +211,23 @@ def checks(node):
     stopping.process.terminate()
 
     t.ok(unhealthy.has_noted("start") and unhealthy.has_noted("check", 2), "--check runs again and again")
-    after = successor(node.path("sick"), unhealthy.pid_of("worker"), unhealthy.pid_of("detached"))
-    t.put(unhealthy.path + ".sick", "", t.PLAIN)
+    after = successor(node.path("unhealthy"), unhealthy.pid_of("worker"), unhealthy.pid_of("detached"))
+    t.put(unhealthy.path + ".unhealthy", "", t.PLAIN)
     t.same((unhealthy.wait(), after.wait()), (79, 0), "an unhealthy service is ended before the lock is free, with the status 79")
-    t.same(unhealthy.told(), [], "a run without --standby reports no status")
+    t.same(unhealthy.received(), [], "a run without --standby reports no status")
     t.ok(unhealthy.notes().count("failed") >= 3 and "failed 3 times in a row; the last check exited with status 7" in unhealthy.log(),
          "three failed checks make a service unhealthy, and the message says so")
     t.same((hanging.wait(), "the last check timed out" in hanging.log()), (79, True),
            "checks that hang make a service unhealthy, even if it then exits with 0")
-    t.ok(not lives(hanging.pid_of("left")), "what a check has started is killed")
-    t.same((ending.wait(), ending.log()), (3, ""), "a check that is in flight is no process of the command")
+    t.ok(not is_alive(hanging.pid_of("left")), "what a check has started is killed")
+    t.same((ending.wait(), ending.log()), (3, ""), "a running check does not count as a process of the command")
     t.same(stopping.wait(), 0, "a service that is stopping is not checked")
     t.same((starting.has_noted("check", 6), starting.stop()), (True, -signal.SIGTERM), "failures do not count during start-up")
     t.same((flaky.has_noted("check", 8), flaky.stop()), (True, -signal.SIGTERM), "only failures in a row count")
 
 
 def killed_checker(node):
-    """cluster/run_fenced.t shows that no check counts while the command is paused."""
+    """Kills the process that runs the checks. cluster/run_fenced.t tests checks while the command is paused."""
     check = "echo $PPID >$NOTES.new; mv $NOTES.new $NOTES.checker; echo check >>$NOTES"
     unit = Unit("killed-checker", "--check", check, "--check-every", "300ms", node.path("checker"), "sleep", "1000")
     unit.has_noted("check", 1)
@@ -242,17 +246,14 @@ def usage(node):
 def without_daemon(node):
     node.stop()
     unit = Unit("early", "--standby", node.path("early"), "-c", "echo start >>$NOTES")
-    t.ok(unit.tells("READY=1") and unit.tells("STATUS=standby, "), "a standby is ready although no daemon runs")
-    t.note(str(unit.told()))
+    t.ok(unit.sends("READY=1") and unit.sends("STATUS=standby, "), "a standby is ready although no daemon runs")
+    t.note(str(unit.received()))
     node.start()
     t.same((unit.has_noted("start"), unit.wait()), (True, 0), "a standby starts its service when the daemon is back")
 
 
 def units():
-    """
-    `lockfs run --standby` and `--check`, with a socket in the place of systemd. tests/system/singleton.t has the
-    real one.
-    """
+    """Runs the parts that play the service manager."""
     signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell ignores it
     node = t.Node().start()
     for part in (failover, notifications, variables, ends, checks, killed_checker, usage, without_daemon):

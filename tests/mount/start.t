@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""Tests unusual starts of the daemon (two at once, with closed standard descriptors, on the wrong directory), and
-SIGHUP."""
+"""Tests unusual starts of the daemon, and SIGHUP.
+
+Examples are two starts at once, closed standard descriptors, a port in use, and wrong or lost data. A start
+that is refused must say why, and must not get in the way of the next one.
+"""
 import os
 import shutil
 import signal
@@ -12,7 +15,7 @@ import lockfs_test as t
 
 
 def end(node):
-    """Ends a daemon in the background, which may be ending already."""
+    """Stops a daemon that runs in the background, and may already be exiting."""
     t.outcome(os.kill, node.worker_pid(), signal.SIGTERM)
     t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
@@ -28,7 +31,7 @@ def two_at_once():
         codes = sorted(process.wait(60 * t.SLOW) for process in both)
         t.same(codes, [0, t.EXIT_REFUSED], "of two daemons that start at once exactly one succeeds, round %d" % n)
         t.same(t.mounts(one.mount), [t.GUARD, "fuse.lockfs"], "there is one mount above one guard")
-        # Who sees the other's guard in time is refused before there is anything in its data.
+        # The loser may have been refused before it wrote anything into its data directory.
         for node in (one, other):
             if os.listdir(node.data):
                 end(node)
@@ -75,7 +78,7 @@ def hang_up():
 
     front = t.Node().start()
     front.process.send_signal(signal.SIGHUP)
-    t.same(front.wait(), 0, "in the foreground SIGHUP stops in order")
+    t.same(front.wait(), 0, "in the foreground SIGHUP stops the daemon cleanly")
     t.same(t.mounts(front.mount), [t.GUARD], "SIGHUP in the foreground leaves no dead mount")
 
 
@@ -107,8 +110,8 @@ def empty(directory, *kept):
             os.remove(os.path.join(directory, name))
 
 
-def of_several():
-    """A port that cannot be opened costs no join token, and is not remembered."""
+def port_in_use():
+    """If a port cannot be opened, the join token is not used up, and the address is not saved."""
     node, other = t.Node(), t.Node()
     with socket.create_server(("0.0.0.0", 0)) as taken:
         address = "127.0.0.1:%d" % taken.getsockname()[1]
@@ -125,7 +128,7 @@ def of_several():
 
 
 def killed_first_start():
-    """It is killed when it has made its log."""
+    """Returns a node whose first start was killed just after it had created its log."""
     flag = t.base() + "/disk hangs"
     t.put(flag, "", t.PLAIN)
     node = t.Node(environment=dict(t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=flag))
@@ -138,14 +141,14 @@ def killed_first_start():
 
 
 def failed_first_start():
-    """Nothing is left that would refuse other settings, other data, or a join token."""
+    """A failed first start leaves nothing that would prevent a start with other settings or with a join token."""
     first = t.Node("--listen", t.own_address() + ":7105").start()
     join = ["--join", first.new_join_token("add", "--learner", "--uses", "2")]
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = "127.0.0.1:%d" % taken.getsockname()[1]
         for option, then in (("--listen", join), ("--metrics-listen", ["--ttl", "20"])):
             node = t.Node()
-            node.is_new = False  # the tests of old clusters would give it data
+            node.is_new = False  # keeps spawn() from creating aged data
             refused(node, "a first start with %s on a port in use" % option, "in use",
                     options=[option, address])
             t.same(os.listdir(node.data), [], "a failed first start leaves no data")
@@ -168,7 +171,7 @@ def listens_on(port):
 
 
 def failed_join():
-    """A machine is cloned after its join has failed. All of it is on the loopback interface."""
+    """A node's data directory is cloned after its join has failed. All nodes use the loopback interface."""
     node, other, clone = t.Node().start(), t.Node(), t.Node()
     host = t.own_address()
     expired = node.new_join_token("add", "--address", host + ":7103", "--valid", "1ms")
@@ -188,7 +191,7 @@ def failed_join():
 
 
 def data_lost():
-    """Tokens must not begin anew because a disk is gone, or not mounted yet."""
+    """Tokens must not restart at 1 just because the data disk is lost or not yet mounted."""
     node = t.Node().start()
     node.stop()
     for name in os.listdir(node.data):
@@ -212,8 +215,8 @@ def data_lost():
     t.same(node.start().stop(), 0, "the new cluster starts again")
 
 
-def served():
-    """A second daemon names the first one, which may be stopped and must not be unmounted."""
+def mount_point_in_use():
+    """A second daemon on the same mount point is refused, and explains how to find and stop the first."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
     t.ok(t.comes_true(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.worker_pid()}),
@@ -221,8 +224,8 @@ def served():
     node.stop()
 
 
-def among_locks():
-    """A data directory that would be a lock of another lockfsd."""
+def data_inside_lockfs():
+    """The data directory must not be inside another lockfs mount."""
     node = t.Node().start()
     other = t.Node()
     other.data = node.path("data", "other")
@@ -232,7 +235,7 @@ def among_locks():
 
 
 def children_ignored():
-    """Whoever starts the daemon may ignore SIGCHLD, and that is inherited."""
+    """The daemon may inherit an ignored SIGCHLD from its parent."""
     node = t.Node("--snapshot-log-bytes", "4096")
     argv = [a for a in node.argv() if a != "-f"]
     subprocess.run(argv, check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
@@ -252,7 +255,7 @@ def children_ignored():
 
 
 def foreign_proc():
-    """Where /proc tells of other processes than the kernel means, claims would be theirs."""
+    """With the /proc of another PID namespace, the daemon would attribute claims to the wrong processes."""
     node = t.Node()
     argv = node.argv()
     # LeakSanitizer needs the right /proc too.
@@ -264,7 +267,7 @@ def foreign_proc():
 
 
 def foreign_snapshot():
-    """The node itself finds that its log and a snapshot are not of one cluster."""
+    """The daemon detects that its log and its snapshot come from different clusters."""
     node = t.Node(data=t.base() + "/young.data").start()
     node.stop()
     other = t.base() + "/old.data"
@@ -305,11 +308,11 @@ def test():
     foreign_proc()
     foreign_snapshot()
     data_lost()
-    of_several()
+    port_in_use()
     failed_first_start()
     failed_join()
-    served()
-    among_locks()
+    mount_point_in_use()
+    data_inside_lockfs()
     children_ignored()
     two_at_once()
     restarted_by_hand()

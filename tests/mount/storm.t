@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Many concurrent processes exclude each other, and leave no state behind when they exit."""
+"""A stress test with many concurrent processes, which must exclude each other and leave no state behind.
+
+In the first part they increment a counter under a lock. In the second they make random calls, and some are
+killed.
+"""
 
 import collections
 import os
@@ -13,7 +17,7 @@ PROCESSES, ROUNDS = 200, 10
 
 AGENTS, SECONDS, KILLS = 12, 6, 30
 LOCKS, NAMES = ("a", "b", "a/c"), ("x", "y")
-# What a call may say while others unlink and remove. Anything else is wrong.
+# The errors that a call may return while other processes remove files and locks.
 EXPECTED = {"EBUSY", "EEXIST", "ENOENT", "EAGAIN", "EINTR", "ESTALE", "EPERM", "ENOTEMPTY", "ENODATA"}
 
 
@@ -34,7 +38,7 @@ def count(lock, name):
 
 
 def contention():
-    """200 processes on one lock, and a counter that nothing else protects."""
+    """200 processes increment a counter that only the lock protects."""
     node = t.Node().start().make_unlimited()
     os.mkdir(node.path("lock"))
     count(node.path("lock", "x"), "in a lock")
@@ -47,7 +51,7 @@ def contention():
 
 
 def storm(directory, seed, seconds):
-    """Random calls; how often each errno came."""
+    """Makes random calls for this many seconds. Returns how often each errno occurred."""
     rng, handles, seen = random.Random(seed), [], collections.Counter()
     end = time.monotonic() + seconds
     signal.signal(signal.SIGALRM, lambda *_: None)
@@ -61,7 +65,7 @@ def storm(directory, seed, seconds):
         return got
 
     def wait():
-        """A wait that gives up soon, perhaps at the moment of its grant."""
+        """Calls a blocking flock that a timer soon interrupts, perhaps just as it is granted."""
         signal.setitimer(signal.ITIMER_REAL, rng.random() * 0.02 + 0.0001, 0.05)
         attempt(t.flock, rng.choice(handles), rng.choice((t.EXCLUSIVE, t.SHARED)))
         signal.setitimer(signal.ITIMER_REAL, 0)

@@ -1,4 +1,4 @@
-"""An interactive bash on a pseudoterminal of its own."""
+"""Runs an interactive bash on a new pseudoterminal, so that a test can type into it."""
 
 import os
 import pty
@@ -25,7 +25,7 @@ class Terminal:
         os.write(self.fd, text.encode())
 
     def expect(self, text):
-        """Reads up to `text`, and returns whether it came."""
+        """Consumes the output up to and including `text`. Returns False if it does not appear in time."""
         end = time.monotonic() + 20 * t.SLOW
         while text not in self.output and time.monotonic() < end:
             if select.select([self.fd], [], [], 0.1)[0]:

@@ -1,12 +1,15 @@
 #!/usr/bin/python3 -B
-"""`holders` names the process of a thread also without pidfds for threads (Linux before 6.9)."""
+"""Tests that `holders` attributes a thread's locks to the right process when thread IDs are reused.
+
+A preloaded library imitates Linux before 6.9, which has no pidfds for threads. ns_last_pid forces the reuse.
+"""
 
 import os
 import threading
 
 import lockfs_test as t
 
-NUMBER = 300
+REUSED_ID = 300
 # After LIMIT_BUSY_REQUESTS requests of a thread, the daemon opens a pidfd to recognize it.
 OFTEN = 40
 
@@ -20,34 +23,34 @@ def lock_often(path):
     return True
 
 
-def lock_as_number(path):
-    return threading.get_native_id() == NUMBER and lock_often(path)
+def lock_if_reused_id(path):
+    return threading.get_native_id() == REUSED_ID and lock_often(path)
 
 
-def offer_number():
-    """The next thread or process gets NUMBER, unless the kernel has not freed it yet."""
-    t.put("/proc/sys/kernel/ns_last_pid", str(NUMBER - 1))
+def request_reused_id():
+    """Makes the next thread or process get REUSED_ID, provided that the kernel has freed it."""
+    t.put("/proc/sys/kernel/ns_last_pid", str(REUSED_ID - 1))
 
 
 def lock_in_thread(agent, path):
-    """A thread with NUMBER takes locks for the agent, and ends."""
+    """Takes locks in a short-lived thread of the agent that has the ID REUSED_ID."""
     def attempt():
-        offer_number()
-        return agent.in_thread("lock_as_number", [path])
+        request_reused_id()
+        return agent.in_thread("lock_if_reused_id", [path])
     if not t.comes_true(attempt):
-        raise TimeoutError("no thread gets the number")
+        raise TimeoutError("no thread gets the reused ID")
 
 
-def agent_with_number():
+def agent_with_reused_id():
     def attempt():
-        offer_number()
+        request_reused_id()
         agent = t.Agent()
-        return agent if agent.pid == NUMBER else agent.kill()
+        return agent if agent.pid == REUSED_ID else agent.kill()
     return t.wait_until(attempt)
 
 
 def test():
-    t.AGENT_CALLS.update(lock_often=lock_often, lock_as_number=lock_as_number)
+    t.AGENT_CALLS.update(lock_often=lock_often, lock_if_reused_id=lock_if_reused_id)
     refused = t.base() + "/refused"
     node = t.Node(environment=dict(t.preload("no_thread_pidfd"), LOCKFS_TEST_FLAG=refused)).start()
     node.make_unlimited()
@@ -69,8 +72,8 @@ def test():
     lock_in_thread(c, node.unlimited("c"))
     t.same(holders(), held_by(a=a.pid, c=c.pid),
            "a thread id is attributed to a third process after the second has ended")
-    agent_with_number().lock_often(node.unlimited("d"))
-    t.same(holders(), held_by(a=a.pid, c=c.pid, d=NUMBER),
+    agent_with_reused_id().lock_often(node.unlimited("d"))
+    t.same(holders(), held_by(a=a.pid, c=c.pid, d=REUSED_ID),
            "a thread id that becomes a pid is attributed to that process")
 
 

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Fencing tokens, `token`, `last`, `holders`, `waiters`, and the ioctls of lockfs.h."""
+"""Tests fencing tokens, the control files `token`, `last`, `holders` and `waiters`, and the ioctls of lockfs.h.
+
+The contents of `token` depend on the reader. It is therefore read by holders, their descendants, former
+holders, and unrelated processes, which are called bystanders.
+"""
 
 import os
 import select
@@ -31,27 +35,27 @@ def read_token(agent, lock):
 
 def who_reads(node):
     lock = Lock(node, "who")
-    a, b, stranger = t.Agent(), t.Agent(), t.Agent()
-    t.same(read_token(stranger, lock), "ENOENT", "`token` of a free lock gives ENOENT")
+    a, b, bystander = t.Agent(), t.Agent(), t.Agent()
+    t.same(read_token(bystander, lock), "ENOENT", "`token` of a free lock gives ENOENT")
     result = t.run(["cat", lock.token])
     t.ok(result.returncode != 0 and "No such file" in result.stderr, "cat of a free lock's `token` reports \"No such file\"")
 
     for how in ("acquire", "flock_file"):
         fd = a.acquire(lock.file) if how == "acquire" else a.flock_file(lock.file, t.EXCLUSIVE)
-        number = a.token_of(fd)
-        t.same(t.cat(lock.token), "%d\n" % number, "%s: `token` has the token and a newline" % how)
+        token = a.token_of(fd)
+        t.same(t.cat(lock.token), "%d\n" % token, "%s: `token` has the token and a newline" % how)
         child = a.child()
         child.close(fd)
-        t.same([read_token(agent, lock) for agent in (a, child, stranger)], [number] * 3,
-               how + ": the holder, its child and a stranger read the same token")
-        t.same(int(a.in_thread("cat", [lock.token])), number, how + ": a thread of the holder reads the token")
-        t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` has the holder's token")
+        t.same([read_token(agent, lock) for agent in (a, child, bystander)], [token] * 3,
+               how + ": the holder, its child and a bystander read the same token")
+        t.same(int(a.in_thread("cat", [lock.token])), token, how + ": a thread of the holder reads the token")
+        t.same(int(t.cat(lock.path + "/last")), token, how + ": `last` has the holder's token")
         child.kill()
         a.close(fd)
-        t.same([read_token(agent, lock) for agent in (a, stranger)], ["ENOENT"] * 2,
+        t.same([read_token(agent, lock) for agent in (a, bystander)], ["ENOENT"] * 2,
                how + ": `token` gives ENOENT after the release")
         os.close(t.acquire(node.unlimited("elsewhere")))
-        t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` stays, whatever is "
+        t.same(int(t.cat(lock.path + "/last")), token, how + ": `last` stays, whatever is "
                "granted elsewhere")
 
     fa = a.flock_file(lock.file, t.SHARED)
@@ -63,7 +67,7 @@ def who_reads(node):
     b.close(fb)
 
     fds = [a.in_thread("acquire", [lock.file])]
-    t.same(read_token(a, lock), a.token_of(fds[0]), "what another thread took is the process's")
+    t.same(read_token(a, lock), a.token_of(fds[0]), "a claim that another thread has taken belongs to the process")
     t.same(lock.holders()[0].pid, a.pid, "`holders` names the process, not the thread")
     a.close(fds[0])
 
@@ -73,15 +77,15 @@ def who_reads(node):
         lines = result.stdout.split()
         t.ok(len(lines) == 2 and lines[0] == lines[1] and lines[0].isdigit(),
              program + ": the shell and its child read the same token")
-    for agent in (a, b, stranger):
+    for agent in (a, b, bystander):
         agent.kill()
 
 
 def bystanders(node):
-    """A process without a holding ancestor and without a handle reads `token` as a bystander."""
+    """A process is a bystander if it has no descriptor of a claim, and none of its ancestors is a holder."""
     lock = Lock(node, "bystanders")
     t.put(lock.path + "/.limit", "2\n")
-    a, b, stranger = t.Agent(), t.Agent(), t.Agent()
+    a, b, bystander = t.Agent(), t.Agent(), t.Agent()
     fd = a.acquire(lock.file)
     fb = b.acquire(lock.path + "/y")
     lines = "%d x\n%d y\n" % (a.token_of(fd), b.token_of(fb))
@@ -95,11 +99,11 @@ def bystanders(node):
     child.kill()
     t.ok(t.comes_true(lambda: len(lock.holders()) == 1), "the claim ends when the last child with the handle dies")
     lines = lines.splitlines()[1] + "\n"
-    t.same((t.outcome(orphan.cat, lock.token), stranger.cat(lock.token)), (lines, lines),
+    t.same((t.outcome(orphan.cat, lock.token), bystander.cat(lock.token)), (lines, lines),
            "a descendant that outlives the holder is a bystander")
     fb2 = b.acquire(lock.file)
     lines = ["%d y" % b.token_of(fb), "%d x" % b.token_of(fb2)]
-    t.same(stranger.cat(lock.token).splitlines(), lines, "a bystander reads a line for each claim of a semaphore")
+    t.same(bystander.cat(lock.token).splitlines(), lines, "a bystander reads a line for each claim of a semaphore")
     b.close(fb2)
     a = t.Agent()
     fd = a.plain(lock.file)
@@ -110,19 +114,22 @@ def bystanders(node):
            "a process that has locked an inherited descriptor reads its token")
     child.kill()
     fd = b.acquire(node.unlimited("name"))
-    t.same(stranger.cat(node.unlimited("token")), "%d name\n" % b.token_of(fd),
+    t.same(bystander.cat(node.unlimited("token")), "%d name\n" % b.token_of(fd),
            "a bystander reads token and name in an unlimited lock")
     b.close(fd)
     fd = b.flock_file(node.path("in-the-root"), t.EXCLUSIVE)
-    t.same(stranger.cat(node.path("token")), "%d in-the-root\n" % b.token_of(fd),
+    t.same(bystander.cat(node.path("token")), "%d in-the-root\n" % b.token_of(fd),
            "a bystander reads token and name in the root")
     b.close(fd)
-    for agent in (orphan, b, stranger):
+    for agent in (orphan, b, bystander):
         agent.kill()
 
 
 def largest(node):
-    """A process reads its largest token since it last held nothing here, so the token never goes back."""
+    """
+    While a process holds any claim in a lock, it reads the largest token that it has got there, so its token
+    never decreases.
+    """
     lock = Lock(node, "largest")
     t.put(lock.path + "/.limit", "2")
     a, b = t.Agent(), t.Agent()
@@ -146,15 +153,15 @@ def largest(node):
 
     t.put(lock.path + "/.limit", "2\n")
     fx, fy = a.acquire(lock.file), a.acquire(lock.path + "/y")
-    numbers = [a.token_of(fx), a.token_of(fy)]
+    tokens = [a.token_of(fx), a.token_of(fy)]
     child = a.child()
     child.close(fx)
     child.close(fy)
     a.close(fy)
-    t.same([read_token(agent, lock) for agent in (a, child)], [numbers[1]] * 2,
+    t.same([read_token(agent, lock) for agent in (a, child)], [tokens[1]] * 2,
            "a process and its child keep the largest token in a semaphore")
-    t.same(t.cat(lock.token), "%d x\n" % numbers[0], "a bystander reads what is held")
-    t.same([isinstance(t.outcome(t.put, lock.token, str(number)), int) for number in numbers],
+    t.same(t.cat(lock.token), "%d x\n" % tokens[0], "a bystander reads what is held")
+    t.same([isinstance(t.outcome(t.put, lock.token, str(token)), int) for token in tokens],
            [True] * 2, "both tokens of the process can be written to `token`")
     fb = b.acquire(lock.path + "/y")
     t.same(read_token(b, lock), b.token_of(fb), "the next holder reads its own token")
@@ -168,31 +175,31 @@ def largest(node):
 @t.without_fencing("a former holder reads `token`")
 def after_loss(node, how):
     lock = Lock(node, "loss-" + how)
-    a, b, stranger = t.Agent(), t.Agent(), t.Agent()
+    a, b, bystander = t.Agent(), t.Agent(), t.Agent()
     fd = a.acquire(lock.file)
-    number = a.token_of(fd)
+    token = a.token_of(fd)
     transferee, child = a.child(), a.child()
     child.close(fd)
     t.force(lock.file)
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
            "the loser and its children read ESTALE")
-    t.same(read_token(stranger, lock), "ENOENT", "a bystander sees a free lock while the lost handle is open")
+    t.same(read_token(bystander, lock), "ENOENT", "a bystander sees a free lock while the lost handle is open")
     t.fails("ESTALE", "the ioctl for the token of a lost handle", a.token_of, fd)
 
     fb = b.acquire(lock.file) if how == "acquire" else b.flock_file(lock.file, t.EXCLUSIVE)
     second = b.token_of(fb)
-    t.ok(second > number, "the holder after a loss has a larger token")
+    t.ok(second > token, "the holder after a loss has a larger token")
     t.same(read_token(b, lock), second, "the holder after a loss reads its own token")
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
            "the losers go on reading ESTALE")
-    t.same(read_token(stranger, lock), second, "a bystander reads the next holder's token")
+    t.same(read_token(bystander, lock), second, "a bystander reads the next holder's token")
     a.kill()
     t.same(read_token(transferee, lock), "ESTALE", "an orphan that has inherited the lost descriptor reads ESTALE")
     transferee.close(fd)
-    t.same(read_token(stranger, lock), second, "a bystander reads the present token after the lost handle is closed")
+    t.same(read_token(bystander, lock), second, "a bystander reads the present token after the lost handle is closed")
     b.close(fb)
-    t.same(read_token(stranger, lock), "ENOENT", "a bystander reads ENOENT when the lock is free after a loss")
-    for agent in (transferee, child, b, stranger):
+    t.same(read_token(bystander, lock), "ENOENT", "a bystander reads ENOENT when the lock is free after a loss")
+    for agent in (transferee, child, b, bystander):
         agent.kill()
 
 
@@ -202,18 +209,18 @@ def several_losses(node):
     for ends in (0, 1):
         lock = Lock(node, "several-%d" % ends)
         plain = node.path("several-%d.db" % ends)
-        losers, successor, stranger = [t.Agent(), t.Agent()], t.Agent(), t.Agent()
+        losers, successor, bystander = [t.Agent(), t.Agent()], t.Agent(), t.Agent()
         for path in (lock.file, plain):
             for agent in losers:
                 agent.flock_file(path, t.SHARED)
             t.force(path)
             successor.flock_file(path, t.EXCLUSIVE)
         orphan = losers[ends].child()
-        t.same(read_token(stranger, lock), read_token(successor, lock), "a bystander reads the token after two losses")
+        t.same(read_token(bystander, lock), read_token(successor, lock), "a bystander reads the token after two losses")
         losers[ends].kill()
         t.same([read_token(orphan, lock), t.outcome(orphan.unlink, plain)], ["ESTALE"] * 2,
                "the orphan of former holder %d of two can neither read the token nor remove the file" % (ends + 1))
-        for agent in (losers[1 - ends], orphan, successor, stranger):
+        for agent in (losers[1 - ends], orphan, successor, bystander):
             agent.kill()
 
 
@@ -221,8 +228,8 @@ def check_by_write(node):
     lock = Lock(node, "check")
     a, b = t.Agent(), t.Agent()
 
-    def check(number):
-        return t.outcome(t.put, lock.token, "%s\n" % number)
+    def check(token):
+        return t.outcome(t.put, lock.token, "%s\n" % token)
 
     fd = a.flock_file(lock.file, t.SHARED)
     fb = b.flock_file(lock.file, t.SHARED)
@@ -281,7 +288,7 @@ def columns(node):
     named.close(fn)
     named.kill()
     with open(t.LOCKFSD, "rb") as file:
-        # clang links its sanitizers into the program, and they have these two texts.
+        # clang links its sanitizer runtime into the program, and that contains these two strings.
         program = file.read().replace(b"/proc/self/cmdline", b"").replace(b"print_cmdline", b"")
         t.same(program.count(b"cmdline"), 0, "a command line is never read: it might be mapped "
                "from a file of this very mount")
@@ -314,11 +321,11 @@ def ioctls(node):
     t.fails("ENODATA", "TOKEN after the release", a.token_of, fd)
     a.close(fd)
     fd = a.acquire(lock.file)
-    t.ok(a.token_of(fd) > 0, "TOKEN gives the token of a claim by creating")
+    t.ok(a.token_of(fd) > 0, "TOKEN gives the token of an O_EXCL claim")
     fb = b.open(lock.file, os.O_RDONLY)
     t.fails("ENODATA", "TOKEN on another's handle of the same file", b.token_of, fb)
     t.fails("ENOTTY", "an ioctl that does not exist", a.unknown_ioctl, fd)
-    t.fails("EINVAL", "ON_LOSS with no signal of that number", a.on_loss, fd, 1000)
+    t.fails("EINVAL", "ON_LOSS with an invalid signal number", a.on_loss, fd, 1000)
     a.on_loss(fd, signal.SIGUSR1)
     t.same(a.poll_loss(fd, 0), 0, "poll sees no loss")
     t.force(lock.file)
@@ -332,7 +339,7 @@ def ioctls(node):
     a.on_loss(fd, 0)
     t.force(lock.file)
     t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "poll reports the loss after ON_LOSS was cancelled")
-    t.same(a.signals_seen(), [signal.SIGUSR1], "no signal where it was cancelled")
+    t.same(a.signals_seen(), [signal.SIGUSR1], "no signal is sent after ON_LOSS was cancelled")
     a.close(fd)
     fd = a.acquire(lock.file)
     a.on_loss(fd, signal.SIGUSR1)
@@ -344,12 +351,12 @@ def ioctls(node):
 
 
 def increase(node):
-    """Tokens grow, whatever is removed and restarted."""
-    numbers = []
+    """Tokens keep growing when locks are removed and when the daemon restarts."""
+    tokens = []
 
     def take(path):
         fd = t.acquire(path)
-        numbers.append(t.token_of(fd))
+        tokens.append(t.token_of(fd))
         os.close(fd)
 
     for _ in range(3):
@@ -362,7 +369,7 @@ def increase(node):
         node.kill()
         node.start()
         take(node.unlimited("after-kill"))
-    t.same(numbers, sorted(set(numbers)), "tokens increase over rmdir, mkdir and restarts")
+    t.same(tokens, sorted(set(tokens)), "tokens increase over rmdir, mkdir and restarts")
 
 
 @t.without_fencing("a holder uses its descriptor after the daemon has ended")
@@ -370,9 +377,9 @@ def outlive(node):
     """A holder that outlives its daemon."""
     lock = Lock(node, "outlive")
     for end in ("kill -9", "SIGTERM"):
-        a, stranger = t.Agent(), t.Agent()
+        a, bystander = t.Agent(), t.Agent()
         fd = a.acquire(lock.file)
-        number = a.token_of(fd)
+        token = a.token_of(fd)
         if end == "kill -9":
             node.kill()
         else:
@@ -382,38 +389,38 @@ def outlive(node):
         node.start()
         t.fails("ENOTCONN", end + ": a write through a handle of the old daemon", a.write, fd, b"x")
         t.same(t.cat(lock.path + "/holders"), "", end + ": the claim has ended")
-        t.same(read_token(stranger, lock), "ENOENT", end + ": a bystander sees a free lock")
+        t.same(read_token(bystander, lock), "ENOENT", end + ": a bystander sees a free lock")
         t.outcome(a.close, fd)
         fd = a.acquire(lock.file)
         second = a.token_of(fd)
-        t.ok(second > number, end + ": the former holder locks again, with a larger token")
-        t.same([read_token(agent, lock) for agent in (a, stranger)], [second] * 2,
+        t.ok(second > token, end + ": the former holder locks again, with a larger token")
+        t.same([read_token(agent, lock) for agent in (a, bystander)], [second] * 2,
                end + ": the holder and a bystander read the new token")
         a.close(fd)
-        t.same(read_token(stranger, lock), "ENOENT", end + ": a bystander reads ENOENT after the release")
+        t.same(read_token(bystander, lock), "ENOENT", end + ": a bystander reads ENOENT after the release")
         a.kill()
-        stranger.kill()
+        bystander.kill()
 
 
 @t.without_fencing("a former holder reads `token`")
 def locked_by_child(node):
     """`exec 9>>FILE; flock 9`: one process has the file open, and another one locks it."""
     lock = Lock(node, "script")
-    a, b, stranger = t.Agent(), t.Agent(), t.Agent()
+    a, b, bystander = t.Agent(), t.Agent(), t.Agent()
     fd = a.plain(lock.file)
     child = a.child()
     child.flock(fd, t.EXCLUSIVE)
-    number = a.token_of(fd)
+    token = a.token_of(fd)
     child.kill()
-    t.same(read_token(a, lock), number, "a child has locked, and ended: its parent holds")
+    t.same(read_token(a, lock), token, "a child has locked, and ended: its parent holds")
     t.force(lock.file)
     fb = b.acquire(lock.file)
-    t.same([read_token(agent, lock) for agent in (b, a, stranger)],
+    t.same([read_token(agent, lock) for agent in (b, a, bystander)],
            [b.token_of(fb), "ESTALE", b.token_of(fb)],
            "after a loss, only the parent of the locking child reads ESTALE")
     a.kill()
     b.kill()
-    stranger.kill()
+    bystander.kill()
 
 
 def test():

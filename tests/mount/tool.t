@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests what the subcommands of `lockfs`, other than `run`, print, change and refuse."""
+"""Tests the output, effects and exit statuses of the basic subcommands of `lockfs`, and `make install`.
+
+Larger subcommands have their own files, such as run.t, tool_lock.t and web.t.
+"""
 
 import glob
 import json
@@ -19,7 +22,10 @@ def lockfs(*args, **named):
 
 
 def code(*args, **named):
-    """Returns the exit status, and checks that exactly the failures print to stderr."""
+    """
+    Runs the tool and returns its exit status. Checks that it prints to stderr if and only if the status is
+    not 0 or 1.
+    """
     result = lockfs(*args, **named)
     if (result.returncode in (0, 1)) != (result.stderr == ""):
         t.ok(False, "lockfs %s: %r and %r on stderr" %
@@ -88,11 +94,11 @@ def wrong_usage(node):
     with here, there:
         lockfs("status", "/", stderr=there)
         t.ok(here.recv(4096).endswith(b"\n"),
-             "a message is written at once: no other program's output gets into it")
+             "a message is a single write, so that other programs' output cannot split it")
 
 
 def elsewhere(node):
-    """Off a lockfs, on a dead one, and on names that are not there."""
+    """Paths that are outside lockfs, or that cannot exist."""
     plain = os.path.join(t.base(), "plain")
     os.mkdir(plain)
     with open(plain + "/file", "w"):
@@ -136,7 +142,7 @@ def dead(node):
 
 
 def hangs(node):
-    """A daemon that stands still: `run` is in run.t."""
+    """Subcommands time out while the daemon is suspended. run.t tests this for `lockfs run`."""
     node.pause()
     try:
         calls = [t.subprocess.Popen([LOCKFS, *args], stdout=t.subprocess.PIPE,
@@ -377,7 +383,7 @@ def set_settings(node):
            "set by another user exits with 77, and names the owner")
     nobody.kill()
 
-    # Two holders, each of whom reads its own number.
+    # Each of two holders reads its own token.
     scripts = [t.subprocess.Popen([LOCKFS, "run", "--try", lock, "--", "sh", "-c",
                                    'echo $LOCKFS_TOKEN; cat "$LOCKFS_LOCK/token"; read line'],
                                   stdin=t.subprocess.PIPE, stdout=t.subprocess.PIPE, text=True)
@@ -440,7 +446,7 @@ def release(node):
 
 @t.without_fencing("the test breaks locks that it holds itself")
 def break_lock(node):
-    """The name that people look for."""
+    """`lockfs break` is the documented name for `release --force`."""
     fd = t.acquire(node.unlimited("held"))
     result = lockfs("release", node.unlimited("held"))
     t.same((result.returncode, "lockfs break" in result.stderr), (64, True),
@@ -482,7 +488,7 @@ def wait(node):
 
 
 def ls(_):
-    """On a node that has no other locks."""
+    """Uses a new node, so that there are no locks from other parts."""
     node = t.Node().start()
     for name in ("db", "db/shard-1", "private", "odd\nname"):
         os.mkdir(node.path(name))
@@ -525,7 +531,7 @@ def ls(_):
 
 
 def ended_holder(node):
-    """flock ends, and a process in the background keeps the lock."""
+    """flock(1) exits, but a background process has inherited the lock."""
     path = node.path("agent.lock")
     program = t.base() + "/odd\033"
     os.symlink("/bin/sleep", program)
@@ -577,7 +583,7 @@ def living_holder(node):
 
 @t.without_fencing("the test breaks locks that it holds itself")
 def lockfiles(node):
-    """Each kind of lockfile is held, in the root and at any depth in `files`."""
+    """The tool treats each kind of lockfile as held, both in the root and deep inside `files`."""
     deep = node.path("files", "deep")
     pid = str(os.getpid())
     os.makedirs(deep + "/" + pid)
@@ -706,7 +712,7 @@ def ended_lockfiles(node):
 
 
 def ordinary_names(node):
-    """A name that nobody holds, and that mkdir cannot make."""
+    """Names that exist but are not held, such as ordinary files, directories and symbolic links."""
     creator = t.status(node)["node"]
     os.mkdir(node.path("files", "folder"))
     os.symlink(".", node.path("files", "folder", "link"))
@@ -771,7 +777,7 @@ def installs(_):
     for name in ("man1/lockfs.1", "man5/lockfs.5", "man7/lockfs.7", "man8/lockfsd.8"):
         path = root + "/usr/share/man/" + name
         result = t.run(["groff", "-mandoc", "-Tutf8", "-ww", path])
-        t.same((result.returncode, result.stderr), (0, ""), "groff has nothing to say about " + name)
+        t.same((result.returncode, result.stderr), (0, ""), "groff has no warnings for " + name)
     text = t.run(["groff", "-mandoc", "-Tascii", "-P-cbou",
                   root + "/usr/share/man/man1/lockfs.1"]).stdout
     missing = []

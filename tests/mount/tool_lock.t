@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`lockfs lock` and `lockfs unlock`, and what the other subcommands say of their claims."""
+"""Tests manual claims, by running `lockfs lock` and `lockfs unlock` and checking what the other subcommands show."""
 
 import fcntl
 import json
@@ -52,12 +52,12 @@ def claims(path, kind="holders"):
     return json.loads(lockfs("status", "--json", path).stdout)[kind]
 
 
-def says(result, code, words, name):
+def check_result(result, code, words, name):
     said = result.stdout + result.stderr
     t.same((result.returncode, [word for word in words if word not in said] and said), (code, []), name)
 
 
-def life(node, path, *options):
+def lifecycle(node, path, *options):
     me = "root@" + t.status(node)["node"]
     name = os.path.basename(path) + ": "
     first = lock(path, "--for", "8h", *options)
@@ -67,57 +67,57 @@ def life(node, path, *options):
     t.same((claim["mode"], claim["pid"], claim["holder"], claim["reason"], 28000 < claim["left"] <= 28800),
            ("manual", None, me, WHY, True), name + "status --json has holder, reason and the seconds left")
     for command in ("ls", "status"):
-        says(lockfs(command, path), 0, (me, WHY, " left"), name + command + " shows by whom, why and how long")
-    says(lockfs("top", "--mount", node.mount), 0, ("manual", me), name + "top shows by whom")
-    says(lockfs("run", "--try", path, "true"), 75, (me, WHY), name + "run --try says by whom and why, also in a script")
-    says(lockfs("wait", "-w", "0", path), 75, (me, WHY), name + "wait says by whom and why, also in a script")
-    says(lock(path, "--try", "--holder", "other"), 75, (me, WHY), name + "another holder is kept out")
-    says(lock(path, "-w", "200ms", "--holder", "other"), 75, (me, WHY), name + "another holder's --timeout passes")
-    says(lock(path, "--try"), 75, (me, WHY), name + "a second pipeline of the same user and machine is kept out")
+        check_result(lockfs(command, path), 0, (me, WHY, " left"), name + command + " shows by whom, why and how long")
+    check_result(lockfs("top", "--mount", node.mount), 0, ("manual", me), name + "top shows by whom")
+    check_result(lockfs("run", "--try", path, "true"), 75, (me, WHY), name + "run --try says by whom and why, also in a script")
+    check_result(lockfs("wait", "-w", "0", path), 75, (me, WHY), name + "wait says by whom and why, also in a script")
+    check_result(lock(path, "--try", "--holder", "other"), 75, (me, WHY), name + "another holder is kept out")
+    check_result(lock(path, "-w", "200ms", "--holder", "other"), 75, (me, WHY), name + "another holder's --timeout passes")
+    check_result(lock(path, "--try"), 75, (me, WHY), name + "a second pipeline of the same user and machine is kept out")
     again = lockfs("lock", "--renew", "--reason", "still", path)
     t.same((again.returncode, again.stdout, [(row["reason"], row.get("left")) for row in claims(path)]),
            (0, first.stdout, [("still", None)]), name + "--renew keeps the token, and replaces reason and time")
-    says(lockfs("unlock", "--holder", "other", path), 75, (me, "still", "--holder '%s'" % me, "lockfs break"),
-         name + "unlock by another holder says who, why and what to do")
-    says(lockfs("unlock", path), 0, (), name + "unlock succeeds")
-    says(lock(path, "--renew"), 70, ("not renewed",), name + "--renew fails if the lock was lost")
+    check_result(lockfs("unlock", "--holder", "other", path), 75, (me, "still", "--holder '%s'" % me, "lockfs break"),
+                 name + "unlock by another holder says who, why and what to do")
+    check_result(lockfs("unlock", path), 0, (), name + "unlock succeeds")
+    check_result(lock(path, "--renew"), 70, ("not renewed",), name + "--renew fails if the lock was lost")
     second = lock(path).stdout.strip()
-    says(lock(path, "--renew", "--token", first.stdout.strip()), 70, ("not renewed",), name + "--renew --token does not take a later claim")
-    says(lockfs("unlock", "--token", first.stdout.strip(), path), 75, (me,), name + "unlock --token spares a later claim")
-    says(lockfs("unlock", "--token", second, path), 0, (), name + "unlock --token ends its claim")
-    says(lockfs("unlock", path), 1, ("free",), name + "a repeated unlock exits with 1")
+    check_result(lock(path, "--renew", "--token", first.stdout.strip()), 70, ("not renewed",), name + "--renew --token does not take a later claim")
+    check_result(lockfs("unlock", "--token", first.stdout.strip(), path), 75, (me,), name + "unlock --token spares a later claim")
+    check_result(lockfs("unlock", "--token", second, path), 0, (), name + "unlock --token ends its claim")
+    check_result(lockfs("unlock", path), 1, ("free",), name + "a repeated unlock exits with 1")
     t.same(lockfs("run", "--try", path, "true").returncode, 0, name + "run gets the lock after unlock")
 
 
-def lives(node):
-    life(node, node.path("file.lock"))
-    life(node, node.path("directory"), "--slots", "1")
-    says(lockfs("unlock", node.path("never")), 1, ("free", "no such file", "lockfs ls"),
-         "unlock of a mistyped name exits with 1, and says that there is no such file")
+def lifecycles(node):
+    lifecycle(node, node.path("file.lock"))
+    lifecycle(node, node.path("directory"), "--slots", "1")
+    check_result(lockfs("unlock", node.path("never")), 1, ("free", "no such file", "lockfs ls"),
+                 "unlock of a mistyped name exits with 1, and says that there is no such file")
     t.ok(not os.path.exists(node.path("never")), "unlock makes no file")
     before = int(t.status(node)["applied_index"])
-    says(lockfs("unlock", node.path("directory")), 1, ("free",), "unlock of a free directory exits with 1")
+    check_result(lockfs("unlock", node.path("directory")), 1, ("free",), "unlock of a free directory exits with 1")
     t.ok(int(t.status(node)["applied_index"]) > before,
          "unlock of a free directory goes through the log, behind any lock with an unknown outcome")
-    says(lock(node.path("files", "x")), 69, ("directory of ordinary files",), "lock refuses a name below files")
+    check_result(lock(node.path("files", "x")), 69, ("directory of ordinary files",), "lock refuses a name below files")
     t.same(os.listdir(node.path("files")), [], "lock leaves no file below files")
     t.same(lock(node.path("short"), "--for", "200ms").returncode, 0, "lock --for 200ms succeeds")
     t.same(lockfs("wait", "-w", "30", node.path("short")).returncode, 0, "the claim ends when its time is over")
     lock(node.path("broken"))
-    says(lockfs("break", node.path("broken")), 0, ("root@", WHY), "break says whose manual claim it has ended")
+    check_result(lockfs("break", node.path("broken")), 0, ("root@", WHY), "break says whose manual claim it has ended")
     t.same(claims(node.path("broken")), [], "break ends a manual claim")
     lock(node.path("linked"))
     os.link(node.path("linked"), node.path("link"))
-    says(lockfs("wait", "-w", "0", node.path("link")), 75, (WHY,), "wait sees the claim by another name of its file")
+    check_result(lockfs("wait", "-w", "0", node.path("link")), 75, (WHY,), "wait sees the claim by another name of its file")
     t.same((lockfs("break", node.path("link")).returncode, claims(node.path("linked"))), (0, []),
            "break ends a manual claim by another name of its file")
     with open("/dev/full", "w") as full:
         result = lock(node.path("full"), stdout=full)
-    t.same((result.returncode, "locked" in result.stderr), (71, True), "lock says that it holds if the token is lost")
+    t.same((result.returncode, "locked" in result.stderr), (71, True), "lock says that it holds the lock if it cannot print the token")
 
 
 def leftovers(node):
-    """A file that stayed would keep out for ever whoever uses the name as a lockfile."""
+    """`lockfs lock` must not leave its file behind, which would block programs that use the name as a lockfile."""
     path = node.path("old.lock")
 
     def is_excluded():
@@ -146,21 +146,21 @@ def bad_input(node):
             result = lock(path, option, value)
             t.same((result.returncode, option + ":" in result.stderr, len(result.stderr) < 300), (64, True, True),
                    "lock refuses %s %r" % (option, value[:12]))
-    says(lockfs("lock", path), 64, ("--reason",), "lock wants a reason")
-    says(lockfs("lock", path, "--reason", "two", "words"), 64, ("quote a reason",), "lock refuses a reason without quotes")
-    says(lockfs("unlock", path, "--holder", ""), 64, ("--holder",), "unlock refuses an empty holder")
+    check_result(lockfs("lock", path), 64, ("--reason",), "lock wants a reason")
+    check_result(lockfs("lock", path, "--reason", "two", "words"), 64, ("quote a reason",), "lock refuses a reason without quotes")
+    check_result(lockfs("unlock", path, "--holder", ""), 64, ("--holder",), "unlock refuses an empty holder")
     t.ok(not os.path.exists(path), "bad input makes no file")
     for command in (("lock", "--reason", "x"), ("unlock",)):
-        says(lockfs(*command, t.base() + "/plain"), 69, ("not on a lockfs",), command[0] + " refuses a plain directory")
-        says(lockfs(*command, "deploy", cwd=t.base()), 69, ("full path", "/deploy"), command[0] + " says how a bare name is completed")
-    says(lockfs("run", "--once-per", "day", "--", "true"), 64, ("lock is missing",), "run says that it is the lock that is missing")
-    says(lockfs("run", "--", "ls", "-l"), 64, ("lock is missing",), "run says so, too, if the command has an option")
-    says(lockfs("run", node.path("one"), node.path("two"), "--", "true"), 127, ("--also",),
-         "run says how to name a second lock")
+        check_result(lockfs(*command, t.base() + "/plain"), 69, ("not on a lockfs",), command[0] + " refuses a plain directory")
+        check_result(lockfs(*command, "deploy", cwd=t.base()), 69, ("full path", "/deploy"), command[0] + " says how a bare name is completed")
+    check_result(lockfs("run", "--once-per", "day", "--", "true"), 64, ("lock is missing",), "run says that it is the lock that is missing")
+    check_result(lockfs("run", "--", "ls", "-l"), 64, ("lock is missing",), "run says so, too, if the command has an option")
+    check_result(lockfs("run", node.path("one"), node.path("two"), "--", "true"), 127, ("--also",),
+                 "run says how to name a second lock")
     holder, reason = "/%é " * 25, "é" * 127
     path = node.path("odd")
-    t.same(lockfs("lock", path, "--slots", "1", "--holder", holder, "--reason", reason).returncode, 0, "long odd texts are taken")
-    says(lockfs("ls", path), 0, (holder, reason), "ls shows long odd texts whole")
+    t.same(lockfs("lock", path, "--slots", "1", "--holder", holder, "--reason", reason).returncode, 0, "lock accepts a long holder and reason with unusual characters")
+    check_result(lockfs("ls", path), 0, (holder, reason), "ls shows long odd texts whole")
     t.same(lockfs("unlock", path, "--holder", holder).returncode, 0, "unlock takes a long odd holder")
 
 
@@ -179,7 +179,7 @@ def slots(node):
     taken = [lock(path, "--slots", "3") for _ in range(2)]
     t.same(([result.stderr.split()[-1] for result in taken], [row["slot"] for row in claims(path)]), (["1", "2"], [1, 2]),
            "two pipelines on one runner get a slot each, and can learn which")
-    says(lockfs("unlock", path), 64, ("--token",), "unlock does not guess which of them is meant")
+    check_result(lockfs("unlock", path), 64, ("--token",), "unlock does not guess which of them is meant")
     lockfs("unlock", "--token", taken[0].stdout.strip(), path)
     t.same([row["slot"] for row in claims(path)], [2], "unlock --token frees its own slot")
     t.same(([lock(path + "/x", "--try").returncode for _ in range(3)], len(claims(path))), ([0, 0, 75], 3),
@@ -215,13 +215,16 @@ def pipelines(node):
 
 
 def holder_has_gone(node):
-    """The holder can leave between a refusal and the tool's look at `holders`. An empty file stands in for that."""
+    """
+    The holder may release after the refusal, but before the tool reads `holders`. An empty `holders`
+    simulates that.
+    """
     path = node.path("brief")
     os.mkdir(path)
     lock(path, "--holder", "first")
     result = t.run(["unshare", "--mount", "sh", "-ec", 'mount --bind /dev/null "$0/holders"; exec "$@"', path,
                     *argv("lock", "--try", "--reason", WHY, path)])
-    says(result, 75, ["was held a moment ago, and is now free\n"], "lock --try explains a refusal whose holder has gone")
+    check_result(result, 75, ["was held a moment ago, and is now free\n"], "lock --try explains a refusal whose holder has gone")
     lockfs("unlock", path, "--holder", "first")
 
 
@@ -246,7 +249,7 @@ def queue(node):
 
 
 def halfway(node):
-    """The first has the lock by flock, and has not made the claim a manual one yet."""
+    """A preloaded library pauses `lockfs lock` after its flock, but before it makes the claim manual."""
     path, flag = node.path("halfway"), t.base() + "/flag"
 
     def start_first():
@@ -281,16 +284,16 @@ def readers(node):
     reader = argv(uid=NOBODY)[:-1]
     member = [*reader[:-1], "--groups=0"]
     t.shell("umask 002; : >%s; set -C; echo $$ >%s" % (path, lockfile))
-    says(lock(path, uid=NOBODY), 77, ("write permission",), "a reader cannot lock by hand")
-    says(lockfs("run", "--ttl", "1h", path, "true", uid=NOBODY), 77, ("write permission",), "a reader cannot choose a TTL")
+    check_result(lock(path, uid=NOBODY), 77, ("write permission",), "a reader cannot lock by hand")
+    check_result(lockfs("run", "--ttl", "1h", path, "true", uid=NOBODY), 77, ("write permission",), "a reader cannot choose a TTL")
     t.same([t.run([*member, *argv(*words)]).returncode for words in (("lock", path, "--reason", WHY), ("unlock", path))], [0, 0],
-           "write permission by a further group is enough to lock by hand")
-    for user, role, name in ((reader, b"lockfile", "a reader's lock leaves a lockfile what it is"),
-                             (member, b"lockfile", "a writer's lock leaves a lockfile what it is")):
+           "write permission through a supplementary group is enough for a manual claim")
+    for user, role, name in ((reader, b"lockfile", "a lockfile remains a lockfile after a reader's flock"),
+                             (member, b"lockfile", "a lockfile remains a lockfile after a writer's flock")):
         code = t.run([*user, "sh", "-c", "flock -s 0 <" + lockfile]).returncode
         t.same((code, t.outcome(os.getxattr, lockfile, "user.lockfs.role")), (0, role), name)
     lock(node.path("made"))
-    says(lock(node.path("made"), "--try", uid=NOBODY), 75, (WHY,), "any user may ask for a file that lock has made")
+    check_result(lock(node.path("made"), "--try", uid=NOBODY), 75, (WHY,), "any user may ask for a file that lock has made")
     lockfs("unlock", node.path("made"))
 
 
@@ -305,13 +308,13 @@ def users(node):
     t.ok('lockfs_limit{what="manual_claims"} 4096\n' in t.cat(node.path(".lockfs", "metrics")),
          "the metrics have the limit of manual claims")
     t.same(lock(path, "--try", "--holder", "team", uid=DAEMON).returncode, 75, "another user is not the same holder")
-    says(lockfs("unlock", "--holder", "team", path, uid=DAEMON), 75, ("nobody", "lockfs break"), "another user cannot unlock")
-    says(lockfs("unlock", path), 75, ("team", "--holder"), "root does not unlock for another user by mistake")
+    check_result(lockfs("unlock", "--holder", "team", path, uid=DAEMON), 75, ("nobody", "lockfs break"), "another user cannot unlock")
+    check_result(lockfs("unlock", path), 75, ("team", "--holder"), "root does not unlock for another user by mistake")
     t.same((lockfs("unlock", "--holder", "team", path).returncode, claims(path)), (0, []), "root unlocks by --holder")
-    says(lockfs("log", path), 0, ("unlocked  shared by root on ",), "the log says who has unlocked another user's claim")
+    check_result(lockfs("log", path), 0, ("unlocked  shared by root on ",), "the log says who has unlocked another user's claim")
     lock(node.path("theirs"), uid=NOBODY)
-    says(lockfs("run", node.path("theirs"), "true"), 77, ("--any-owner", WHY), "run tells of a freeze in a file that it does not trust")
-    says(lock(node.path("theirs"), uid=DAEMON), 77, ("--any-owner", WHY), "lock tells of a freeze in a file that it does not trust")
+    check_result(lockfs("run", node.path("theirs"), "true"), 77, ("--any-owner", WHY), "run tells of a freeze in a file that it does not trust")
+    check_result(lock(node.path("theirs"), uid=DAEMON), 77, ("--any-owner", WHY), "lock tells of a freeze in a file that it does not trust")
     lockfs("unlock", node.path("theirs"), uid=NOBODY)
     t.same(lockfs("run", node.path("theirs"), "true").returncode, 0, "a user's freeze leaves nothing that keeps others out")
     os.chown(node.path("theirs"), NOBODY, NOBODY)
@@ -361,7 +364,7 @@ def refusals(node):
 def body():
     node = t.Node().start()
     t.wait_until(lambda: "unnamed" not in t.status(node))
-    for part in (lives, leftovers, bad_input, slots, pipelines, holder_has_gone, queue, halfway, readers, users, freeze, refusals):
+    for part in (lifecycles, leftovers, bad_input, slots, pipelines, holder_has_gone, queue, halfway, readers, users, freeze, refusals):
         t.note(part.__name__)
         part(node)
 

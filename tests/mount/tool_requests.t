@@ -1,6 +1,9 @@
 #!/usr/bin/python3 -B
-"""Counts the requests that `lockfs` makes of the daemon. On a node far from the voters, many of them cost a round
-trip."""
+"""Tests that `lockfs` makes few FUSE requests, by counting them in the daemon's metrics.
+
+On a node far from the voters, many requests cost a network round trip. The test also checks that the tool's
+shortcuts give the same results as the slow way, and reveal no private locks.
+"""
 
 import fcntl
 import itertools
@@ -20,7 +23,10 @@ NUMBERS = itertools.count()
 
 
 def requests_of(node, call, times=7):
-    """Load only adds requests, since what the kernel has cached expires. So the least number counts."""
+    """
+    Returns the fewest requests that call() needs in several tries. A busy machine adds some, because kernel
+    caches expire.
+    """
     metrics = os.open(node.path(".lockfs", "metrics"), os.O_RDONLY)
 
     def requests():
@@ -37,7 +43,7 @@ def requests_of(node, call, times=7):
 
 
 def attributes_of(*words):
-    """The names of the attributes that a command reads."""
+    """Runs the tool, and returns the names of the extended attributes that it read."""
     notes = t.base() + "/attributes"
     t.put(notes, "", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
     environment = dict(os.environ, **t.preload("watch_getxattr"), LOCKFS_TEST_XATTR="user.", LOCKFS_TEST_NOTES=notes)
@@ -104,7 +110,7 @@ def wait_all(node):
 
 
 def ls(*words, user=()):
-    """The status and both outputs, without the ages of claims."""
+    """Runs `lockfs ls`. Returns its exit status, stdout without the ages of claims, and stderr."""
     result = t.run([*user, t.for_all_users(LOCKFS), "ls", *words])
     return result.returncode, re.sub(r'(for |"seconds": )\w+', r"\1", result.stdout), result.stderr
 
@@ -175,7 +181,7 @@ def many_locks(node):
     t.ok(len(node.cat(".lockfs", "locks")) > 1 << 15, "the locks of this test take several reads")
     whole = ls(node.path("held"))
     t.same([line.split(" by ")[0] for line in whole[1].splitlines()[1:]],
-           [node.path(name) + ": held" for name in names[:count]], "ls has each lock and holder of all reads once")
+           [node.path(name) + ": held" for name in names[:count]], "ls lists each lock and holder once, although that takes several reads")
     for who, call in (("ls", lambda: ls(node.mount)), ("ls --json of a user", lambda: ls("--json", node.mount, user=as_user())),
                       ("top", lambda: t.run([LOCKFS, "top", "--mount", node.mount]).check_returncode())):
         t.ok(requests_of(node, call, times=2) < len(names), "%s takes less than one request for each lock" % who)

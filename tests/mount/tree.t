@@ -33,7 +33,7 @@ def directories(node):
     os.close(child)
     os.rmdir(node.path("db", "shard-1"))
     t.same(os.path.exists(node.path("db", "shard-1")), False, "rmdir removes a lock")
-    t.fails("ENOENT", "rmdir of what is gone", os.rmdir, node.path("db", "shard-1"))
+    t.fails("ENOENT", "rmdir of a removed lock", os.rmdir, node.path("db", "shard-1"))
     os.rmdir(node.path("db"))
 
     path = node.path()
@@ -55,7 +55,7 @@ def directories(node):
     os.close(t.acquire(node.path("n" * 255, "m" * 255)))
     os.rmdir(node.path("n" * 255))
     os.mkdir(node.path("a b\nc\u00e9"))
-    t.ok("a b\nc\u00e9" in os.listdir(node.mount), "names may be strange")
+    t.ok("a b\nc\u00e9" in os.listdir(node.mount), "a name may contain spaces, newlines and non-ASCII characters")
     os.rmdir(node.path("a b\nc\u00e9"))
 
 
@@ -137,7 +137,7 @@ def handles_without_claim(node):
     t.same(t.cat(path), "me", "O_CREAT with O_TRUNC of another handle's claim is ignored")
     t.fails("EPERM", "truncate by path without a claim", t.Agent().truncate, path, 0)
     other.flock(fo, t.UNLOCK)
-    t.same(os.read(fd, 10), b"", "the content goes with the claim")
+    t.same(os.read(fd, 10), b"", "the content is discarded when the claim ends")
     t.fails("ENOENT", "stat of a file after its unlock", os.stat, path)
     os.close(fd)
     other.kill()
@@ -169,7 +169,7 @@ def content(node):
     os.close(other)
     t.fails("EFBIG", "a write of the 4097th byte of a claim", os.pwrite, fd, b"a", 4096)
     t.fails("EFBIG", "ftruncate to 4097", os.ftruncate, fd, 4097)
-    t.fails("EFBIG", "a write far away", os.pwrite, fd, b"a", 1 << 40)
+    t.fails("EFBIG", "a write at a huge offset", os.pwrite, fd, b"a", 1 << 40)
     t.same(len(t.cat(path)), 4096, "refused writes leave a claim unchanged")
     os.ftruncate(fd, 0)
     os.close(fd)
@@ -206,12 +206,12 @@ def times(node):
     first = os.stat(path + "/x"), os.stat(path + "/y"), os.fstat(other)
     t.ok(t.comes_true(lambda: os.stat(path + "/x").st_mtime > first[0].st_mtime + 1),
          "a claim looks fresh")
-    t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "the ctime of a claim stands still")
+    t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "the ctime of a claim does not change")
     t.ok(abs(first[0].st_ctime - time.time()) < 3600, "the ctime of a claim is the time of its grant")
     again = os.stat(path + "/y"), os.fstat(other)
     t.same([(one.st_mtime_ns, one.st_ctime_ns) for one in again],
            [(first[1].st_mtime_ns, first[1].st_ctime_ns)] * 2,
-           "what flock holds alone has one time, which stands still")
+           "the mtime and ctime of a file that only flock holds do not change")
     t.same([os.fstat(one).st_nlink for one in (fd, other)], [1, 1], "a created and a flocked file both have one link")
     os.unlink(path + "/x")
     os.unlink(path + "/y")
@@ -222,7 +222,7 @@ def times(node):
 
 
 def refusals(node):
-    """What a `close` directory does not do."""
+    """Links, special files and renames are refused in a lock directory."""
     os.mkdir(node.path("no"))
     os.mkdir(node.path("no", "sub"))
     path = node.path("no", "x")
@@ -253,7 +253,7 @@ def refusals(node):
 
 
 def removed(node):
-    """Handles that are left in a lock that was removed."""
+    """Descriptors that are still open when their lock is removed become stale."""
     os.mkdir(node.path("old"))
     fd = t.plain(node.path("old", "x"))
     os.rmdir(node.path("old"))
@@ -281,7 +281,7 @@ def removed(node):
 
 
 def programs(node):
-    """ls, find, du, tar, grep, df come to their end."""
+    """ls, find, du, grep and df work on the mount."""
     os.makedirs(node.path("top", "inner"))
     os.mkdir(node.path("other"))
     fd = t.acquire(node.path("top", "claim"))
@@ -300,7 +300,7 @@ def programs(node):
            sorted([node.path(), node.path("top"), node.path("top", "inner"), node.path("other"),
                    node.path("files"), node.unlimited()]),
            "find -type d lists all locks")
-    t.same(result.returncode, 0, "find ends well")
+    t.same(result.returncode, 0, "find exits with 0")
     result = t.run(["find", node.path(), "-name", "claim", "-printf", "%y %s %m\n"])
     t.same(result.stdout, "f 18 644\n", "find shows the type, size and mode of a claim")
     result = t.run(["du", "-a", node.path()])
@@ -348,7 +348,7 @@ def many(node):
             seen.append(entry.name)
             if entry.name in locks:
                 os.rmdir(entry.path)
-    t.same(sorted(seen), sorted(locks | set(LISTED)), "listing and removing at once sees all")
+    t.same(sorted(seen), sorted(locks | set(LISTED)), "a listing misses no entry although entries are removed meanwhile")
     t.same(sorted(os.listdir(node.path("many"))), sorted(LISTED), "removing while listing removes all locks")
     with os.scandir(node.unlimited()) as entries:
         first = next(entries).name

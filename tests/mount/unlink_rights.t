@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""Only the holder of an O_EXCL claim can release it by unlinking its file, and the holder always can (rule A3)."""
+"""Tests that the holder of an O_EXCL claim, and nobody else, can release it by unlinking its file (rule A3).
+
+The unlink comes from threads, parents, older and newer children, and processes that have inherited the
+descriptor.
+"""
 
 import concurrent.futures
 import os
@@ -73,7 +77,7 @@ def inherited_descriptor(_, path):
 
 
 def same_clock_tick(_, path):
-    """A fork and an open that follow each other at once mostly fall into the same tick of /proc's start times."""
+    """Start times in /proc are too coarse to tell whether a child was forked just before or just after a claim."""
     kept = released = 0
     for _ in range(ROUNDS):
         with subprocess.Popen(["sh", "-c", 'read line; rm "$0" 2>&-', path], stdin=subprocess.PIPE) as older:

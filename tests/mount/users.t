@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Several users: modes, the sticky bit, umask, and fs.protected_regular."""
+"""Tests permissions with agents of three users: modes, owners, the sticky bit, umask and fs.protected_regular."""
 
 import os
 import stat
@@ -64,7 +64,7 @@ def modes(node, root, nobody, other):
 
 
 def shown(node, root, nobody, other):
-    """A claim by creating belongs to its creator, and any other file to the owner of its directory."""
+    """An O_EXCL claim belongs to its creator, and any other file to the owner of its directory."""
     path = node.path("shown")
     root.mkdir(path)
     root.chmod(path, 0o777)
@@ -85,7 +85,7 @@ def shown(node, root, nobody, other):
     nobody.close(fd)
     fd = nobody.open(path + "/x", os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o600)
     group = nobody.getgid()
-    t.same(look(nobody, fd), {(NOBODY, group, "0o100600")}, "a claim by creating has its creator's user and mode")
+    t.same(look(nobody, fd), {(NOBODY, group, "0o100600")}, "an O_EXCL claim has its creator's user and mode")
     nobody.close(fd)
 
     root.chmod(path, 0o755)

@@ -26,7 +26,7 @@ class Web:
         self.parts = urllib.parse.urlsplit(self.address)
 
     def ask(self, path, method="GET", **headers):
-        """Returns the response, with its `body`. A path that begins with a slash lacks the secret."""
+        """Returns the response, with its `body`. The secret is put before `path`, unless that begins with a slash."""
         connection = http.client.HTTPConnection(self.parts.hostname, self.parts.port, timeout=30)
         connection.request(method, path if path.startswith("/") else self.parts.path + path,
                            headers={name.replace("_", "-"): value for name, value in headers.items()})
@@ -49,7 +49,7 @@ class Web:
         return t.cat("/proc/{0}/task/{0}/children".format(self.process.pid)).split()
 
     def end(self):
-        """Returns all else that the server has printed."""
+        """Stops the server, and returns what it printed after its address."""
         self.process.terminate()
         said = self.process.communicate(timeout=30)
         t.same(self.process.returncode, -signal.SIGTERM, "the server has lived until SIGTERM, and ends by it")
@@ -92,15 +92,15 @@ def contents(node, web):
     t.ok(t.comes_true(lambda: b'"words":"FAILED    job: exit 3' in web.ask(address % (history["version"], 0)).body),
          "events come with the words of lockfs log")
     t.same([web.ask(address % pair).body for pair in ((history["version"] + 1, 0), (history["version"], 1 << 62))], [b"", b""],
-           "another version of the history, and what is behind its end, are empty")
+           "a request for another version of the history, or beyond its end, gets an empty body")
 
 
-def strangers(web):
-    friend = http.client.HTTPConnection(web.parts.hostname, web.parts.port, timeout=30)
+def unauthenticated_clients(web):
+    visitor = http.client.HTTPConnection(web.parts.hostname, web.parts.port, timeout=30)
 
     def is_served():
-        friend.request("GET", web.parts.path + "icon.svg")
-        return b"<svg" in friend.getresponse().read()
+        visitor.request("GET", web.parts.path + "icon.svg")
+        return b"<svg" in visitor.getresponse().read()
 
     is_served()
     crowd = []
@@ -118,7 +118,7 @@ def outages(node, web):
     node.pause()
     t.wait_until(lambda: web.state()["locks"]["waited_ms"] > 500)
     t.ok(web.state()["locks"]["age_ms"] > 500 and web.held() == ["open", "x"] and len(web.children()) <= 5,
-         "while the daemon hangs, the last picture is served with its age, and readings do not pile up")
+         "while the daemon hangs, the last state is served with its age, and child processes do not pile up")
     node.kill()
     t.ok(t.comes_true(lambda: web.state()["locks"]["has_failed"]) and web.held() == ["open", "x"],
          "a dead daemon is reported, and its locks are not shown as free")
@@ -134,7 +134,7 @@ def ordinary_user(node):
             t.ok(alone.returncode == 69 and "libexec/lockfs/lockfs-web" in alone.stderr, "a tool without its server says what is missing")
         shutil.copy("%s/%s" % (t.BUILD, name), "%s/%s" % (t.base(), folder))
     web = Web(t.base() + "/bin/lockfs", "web", "--mount", node.mount, user=NOBODY, group=NOBODY, extra_groups=[])
-    t.same((web.held(), web.state()["locks"]["has_failed"]), (["open"], False), "an installed server shows a user only what he may read")
+    t.same((web.held(), web.state()["locks"]["has_failed"]), (["open"], False), "an installed server shows a user only the locks that they may read")
     web.end()
 
 
@@ -155,7 +155,7 @@ def addresses(node, first):
 
 
 def limits():
-    """A script takes the place of the tool."""
+    """Replaces the tool with a script that fails or prints too much."""
     tool = t.base() + "/tool"
     t.put(tool, """#!/bin/sh
         echo $1 >>$0.calls
@@ -172,13 +172,13 @@ def limits():
     for _ in range(200):
         web.state()
     web.output("status")
-    t.ok(t.cat(tool + ".calls").count("status") <= 1 + (time.monotonic() - began) / 0.9, "200 requests cause about one reading a second")
+    t.ok(t.cat(tool + ".calls").count("status") <= 1 + (time.monotonic() - began) / 0.9, "200 requests run the tool only about once a second")
     messages = t.wait_until(lambda: web.state()["members"]["messages"])
     t.ok(len(messages) <= 2048 and messages.endswith("\n5000\n"), "of many messages the last ones are kept")
     t.ok(t.comes_true(lambda: web.state()["locks"]["has_failed"]) and web.ask("locks").status == 503, "the output of a failed ls is not served")
     t.wait_until(lambda: web.state()["history"]["bytes"] > 2 << 20)
-    piece = web.ask("history?version=1&from=0").body
-    t.ok(1000000 < len(piece) <= 1 << 20 and piece.endswith(b"\n"), "a long history comes in chunks of whole lines")
+    chunk = web.ask("history?version=1&from=0").body
+    t.ok(1000000 < len(chunk) <= 1 << 20 and chunk.endswith(b"\n"), "a long history comes in chunks of whole lines")
     t.shell("touch {0}.flood {0}.grow".format(tool))
     t.ok(t.comes_true(lambda: "too much" in web.state()["jobs"]["messages"]), "an endless output is refused")
     t.ok(t.comes_true(lambda: web.state()["history"]["version"] == 2), "a history that has grown too large is read anew")
@@ -201,7 +201,7 @@ def body():
     web = Web(LOCKFS, "web", "--mount", ".", cwd=node.mount, env=dict(os.environ, SSH_CONNECTION="any"))
     admission(web)
     contents(node, web)
-    strangers(web)
+    unauthenticated_clients(web)
     addresses(node, web)
     if os.geteuid() == 0:
         ordinary_user(node)
@@ -210,7 +210,7 @@ def body():
     t.same(web.end(), "lockfs: to open the page on your own machine, connect with: ssh -L %d:%s ...\n" % (web.parts.port, web.parts.netloc),
            "the server logs no request, and tells a user of ssh how to connect")
     t.ok(t.comes_true(lambda: all(t.outcome(t.cat, "/proc/%s/cmdline" % pid) in ("", "ENOENT", "ESRCH") for pid in readings)),
-         "the readings end with the server")
+         "the server's child processes end with it")
     limits()
 
 

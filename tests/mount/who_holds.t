@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Tests how the root's file `holders`, `lockfs top` and `lockfs status` show who holds each lock."""
+"""Tests how the root's file `holders`, `lockfs top` and `lockfs status` show who holds each lock.
+
+Each user must see only the locks that they may read. `lockfs top` is also driven interactively, inside tmux.
+"""
 
 import os
 import signal
@@ -51,8 +54,8 @@ def by_cat(node):
     path = node.path("holders")
     t.ok("holders" in os.listdir(node.mount), "the root lists `holders`")
     t.same(files(t.cat(path)), sorted(PUBLIC + HIDDEN), "root reads each holder once, with its path")
-    t.same(files(printed(USER, "cat", path)), PUBLIC, "a user reads nothing of locks that are closed to him")
-    t.same(files(printed(MEMBER, "cat", path)), sorted(PUBLIC + ["group/x"]), "a supplementary group opens a lock")
+    t.same(files(printed(USER, "cat", path)), PUBLIC, "a user does not see the holders of inaccessible locks")
+    t.same(files(printed(MEMBER, "cat", path)), sorted(PUBLIC + ["group/x"]), "a supplementary group makes a lock visible")
     for program in ('tail -n 99 "$0"', 'busybox cat "$0"', 'while read -r line; do echo "$line"; done <"$0"'):
         t.same(files(printed(MEMBER, "bash", "-c", program, path)), sorted(PUBLIC + ["group/x"]),
                "%s reads the same as cat" % program)
@@ -77,9 +80,9 @@ def by_top(node):
     all_names = names(())
     t.same(len(all_names), len(PUBLIC + HIDDEN), "top shows root all locks")
     t.same(sorted(names(USER)), sorted(name for name in all_names if not name.startswith(("/private", "/group", "/no_"))),
-           "top shows a user the same locks as root, apart from those that are closed to him")
+           "top shows a user the same locks as root, except the inaccessible ones")
     t.ok("9 locks held, 1 waiting" in printed(USER, t.for_all_users(LOCKFS), "top", "--mount", node.mount),
-         "top counts for a user what it shows him")
+         "top counts only the locks that the user can see")
 
 
 def by_status(node):
@@ -93,12 +96,12 @@ def by_status(node):
     locking, nodes, held, waiting, jobs = summary(())
     t.same((locking, nodes, held, waiting.split(",")[0], jobs),
            ("locking works", "nodes 1 voter", "held 15 (see lockfs ls)", "waiting 1",
-            "jobs 1 of 2 failing or overdue (see lockfs jobs)"), "status begins with what a user asks")
-    t.same(summary(USER)[2], "held 9 that you may see (see lockfs ls)", "status counts for a user what he may see")
+            "jobs 1 of 2 failing or overdue (see lockfs jobs)"), "status begins with a summary of locking, nodes, locks and jobs")
+    t.same(summary(USER)[2], "held 9 that you may see (see lockfs ls)", "status counts only the locks that the user can see")
 
 
 def while_it_changes(node):
-    """A reader stands in a lock that is then removed, or closed to it."""
+    """A lock is removed or made private while a reader of `holders` is in the middle of its lines."""
     for name in ("z1", "z1/a", "z1/b", "z2"):
         os.mkdir(node.path(name))
     holder = t.Agent()
@@ -111,10 +114,10 @@ def while_it_changes(node):
             text += reader.read(fd, 5)
         change()
         return files(reader.read(fd, 1 << 16).decode().partition("\n")[2])
-    t.same(rest_after(lambda: os.chmod(node.path("z1"), 0o700)), ["z2/x"], "a reader leaves a lock that is closed to it")
+    t.same(rest_after(lambda: os.chmod(node.path("z1"), 0o700)), ["z2/x"], "a reader skips the rest of a lock that has become private")
     os.chmod(node.path("z1"), 0o755)
     t.same(rest_after(lambda: (holder.close(first), t.eventually(os.rmdir, node.path("z1/a")))), ["z1/b/x", "z2/x"],
-           "a reader goes on behind a lock that is removed")
+           "a reader continues with the next lock after one is removed")
 
 
 def walkers():
@@ -129,9 +132,7 @@ def walkers():
 
 
 def for_each_user():
-    """
-    `ls` and `cat holders` in the root, `lockfs top` and `lockfs status` show each user who holds what he may see.
-    """
+    """`holders` in the root, `lockfs top` and `lockfs status` show each user only the locks that they may read."""
     node = t.Node().start()
     hold_all(node)
     for part in (by_cat, by_top, by_status, while_it_changes):
@@ -155,7 +156,7 @@ class Screen:
         return self.tmux("capture-pane", "-p").split("\n")[:-1]
 
     def shows(self, *texts):
-        """Whether all of them come."""
+        """Waits until all these texts are on the screen, and returns whether they appeared."""
         def there():
             shown = "\n".join(self.lines())
             return all(text in shown for text in texts)
@@ -188,7 +189,7 @@ def look(node, width, height):
 
 
 def stale_answer(node, screen):
-    """The lock changes hands after the screen was drawn for the last time, and then comes the y."""
+    """The lock gets a new holder after top has asked for confirmation, but before the user answers."""
     first, second = t.Agent(), t.Agent()
     fd = first.flock_file(node.path("b.lock"), t.EXCLUSIVE)
     screen.type("/", "b", ".", "Enter")

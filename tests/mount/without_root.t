@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""An ordinary user can run `lockfsd ~/locks`, and no lock there is ever granted by the local kernel alone."""
+"""Tests `lockfsd ~/locks` as an ordinary user, including on several machines that share a home directory.
+
+Scripts run as the user nobody. At no moment, not even during a start or after a crash, may the local kernel
+grant a lock below the mount point by itself.
+"""
 
 import fcntl
 import glob
@@ -17,7 +21,7 @@ NOBODY = 65534
 AS_USER = ["setpriv", "--reuid=%d" % NOBODY, "--regid=%d" % NOBODY, "--clear-groups"]
 DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
 
-# Tries to make a lockfile until it has got one that is on no lockfs.
+# Keeps trying to create a lockfile, and exits if it ever gets one on the local filesystem.
 INTRUDER = """
 import os, sys
 local = os.stat(os.path.dirname(sys.argv[1])).st_dev
@@ -95,8 +99,10 @@ class User:
 
 
 class Machine(User):
-    """A machine that has just booted, and has the home of `user`. Its ID is in memory. With `remote`, it sees
-    the home through a FUSE filesystem with caches of its own, as the client of a file server does."""
+    """
+    A newly booted machine that shares the home directory of `user`. Its machine ID is on a tmpfs. With
+    `remote`, it sees the home through bindfs, which has its own caches like the client of a file server.
+    """
 
     def __init__(self, user, name, machine_id, remote=False):
         self.home, self.mount, self.prefix = user.home, user.mount, ()
@@ -163,7 +169,7 @@ def guard():
     user.cannot_lock("after a failed start")
     user.does("lockfsd --unguarded ~/locks")
     user.stop()
-    t.same(intruder.poll(), None, "a program that kept trying got no local lock in all this")
+    t.same(intruder.poll(), None, "a program that kept trying got no local lock during any start or stop")
     intruder.kill()
     t.same(sorted(os.listdir(user.home)), [".local", "locks", "new"], "nothing is left beside the mount point")
     user.does("lockfsd --remove-guard ~/locks; touch locks/mine")
@@ -175,7 +181,10 @@ def guard():
 
 
 def while_mounting():
-    """A script stands in for fusermount3, and acts while the directory is open."""
+    """
+    A wrapper around fusermount3 runs $MEANWHILE during the moment in which the mount point is accessible for
+    mounting.
+    """
     helper = os.path.realpath(shutil.which("fusermount3"))
     real, script = t.base() + "/dev/fusermount3", t.base() + "/dev/script"
     shutil.copy(helper, real)
@@ -187,18 +196,18 @@ def while_mounting():
     user = User("moment")
     user.does(takes_lock + "; test ! -e taken")
     user.stop()
-    # --alone, because this is about the death of the whole daemon.
+    # Use --alone, so that one kill ends the whole daemon.
     t.same(user.run("MEANWHILE='kill -9 $PPID; exit 1' lockfsd --alone ~/locks")[0], t.EXIT_REFUSED,
            "a daemon is killed while it mounts")
     t.ok(t.comes_true(lambda: sorted(os.listdir(user.home)) == [".local", "locks"]), "the directory is back in its place")
-    user.cannot_lock("after that")
+    user.cannot_lock("after a kill during the mount")
 
     user = User("inside")
     insider = user.begin("mkdir locks; cd locks; chmod 0 .; echo;"
                          "until flock . sh -c 'touch ~/held; exec sleep 600' 2>/dev/null; do sleep 0.01; done")
     code, said = user.run("MEANWHILE='until test -e ~/held; do sleep 0.01; done' lockfsd ~/locks")
     t.same((code, "local ones" in said, t.mounts(user.mount)), (t.EXIT_REFUSED, True, []),
-           "a flock that a program takes of its working directory in that moment makes the start fail")
+           "the start fails if a program flocks the mount point during the mount")
     os.killpg(insider.pid, signal.SIGKILL)
 
     user = User("fixed")
@@ -208,8 +217,8 @@ def while_mounting():
     user.stop()
     code, said = user.run("chmod 755 ~; touch taken; chmod 555 ~; " + takes_lock)
     t.same((code, "local ones" in said, t.mounts(user.mount)), (t.EXIT_REFUSED, True, []),
-           "a lock that was taken in that moment makes the start fail")
-    user.cannot_lock("after that start")
+           "the start fails if a local lock is taken during the mount")
+    user.cannot_lock("after a start that found a local lock")
     subprocess.run(["umount", "-l", helper], check=True)
 
 
@@ -228,10 +237,10 @@ def daily_use():
     who = directories(user, "with user namespaces")
     fd = who.open(user.mount + "/files/d", DIRECTORY)
     job = user.begin("exec flock locks/job sh -c 'echo; exec sleep 600'")
-    server = user.worker()
-    os.kill(server, signal.SIGKILL)
-    t.ok(user.worker() != server and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the worker")
-    t.same(t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN", "a blocking flock outlasts it, too")
+    worker = user.worker()
+    os.kill(worker, signal.SIGKILL)
+    t.ok(user.worker() != worker and user.run("flock -n locks/job true")[0] == 1, "a lock outlasts a crash of the worker")
+    t.same(t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB), "EAGAIN", "a blocking flock outlasts a crash of the worker")
     who.close(fd)
     user.does("lockfs break locks/job")
     t.same(job.wait(30 * t.SLOW), -signal.SIGKILL, "the holder of a broken lock is killed")
@@ -251,11 +260,11 @@ def daily_use():
     t.same(user.run("flock locks/job flock -n second/job true")[0], 1, "a second node of the user excludes the first")
     t.same(len(user.data_directories()), 2, "each mount has a data directory")
     fd = who.open(user.home + "/second", DIRECTORY)
-    keepers = flock_blockers(user.home + "/second")
-    for pid in keepers:
+    blockers = flock_blockers(user.home + "/second")
+    for pid in blockers:
         t.suspend(pid)
     who.close(fd)
-    t.ok(keepers and t.comes_true(lambda: user.run("fusermount3 -u second")[0] == 0), "a blocking flock does not keep the mount busy")
+    t.ok(blockers and t.comes_true(lambda: user.run("fusermount3 -u second")[0] == 0), "a blocking flock does not keep the mount busy")
 
 
 def after_the_daemon():
@@ -266,7 +275,7 @@ def after_the_daemon():
         user.does("lockfsd ~/locks")
         who = agent()
         fd = who.open(user.mount + "/files", DIRECTORY)
-        keepers = flock_blockers(user.mount)
+        blockers = flock_blockers(user.mount)
         user.signal_all(signal.SIGTERM)
         t.ok(not t.comes_true(lambda: t.outcome(who.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) != "EAGAIN", 0.7),
              "under hidepid=%s, the blocking flock of a process that is not dumpable outlasts the daemon" % hidepid)
@@ -275,13 +284,13 @@ def after_the_daemon():
         user.stop()
         who.kill()
         for number in signal.SIGSTOP, signal.SIGKILL:
-            for pid in keepers:
+            for pid in blockers:
                 t.outcome(os.kill, pid, number)
         subprocess.run(["umount", "-l", "/proc"], check=True)
 
 
 def without_user_namespaces():
-    """The kernel refuses them to a process whose root is not that of its mount namespace."""
+    """The kernel refuses user namespaces to a process in a chroot."""
     top = t.base() + "/dev/top"
     os.mkdir(top)
     user = User("plain")
@@ -300,7 +309,7 @@ def in_user_namespace():
                      "grep -r x locks/files || echo $?; umount -l locks")
     t.same(said, "1\n1\n", "in a user namespace, locks work without options, and directories open")
     user.await_end()
-    t.same(stat.S_IMODE(os.stat(user.mount).st_mode) & 0o777, 0, "outside of it the directory is closed")
+    t.same(stat.S_IMODE(os.stat(user.mount).st_mode) & 0o777, 0, "outside the user namespace, the mount point has mode 0")
 
 
 def share_home(user, ids, remote):
@@ -349,7 +358,7 @@ def renamed_machine():
     machine = Machine(user, "new", "a", remote=True)
     code, said = machine.run("lockfsd ~/locks")
     t.same((code, "--data " + data in said), (t.EXIT_REFUSED, True),
-           "on a file server, a machine that may be a renamed one or its twin is refused, and told where the data is")
+           "on a file server, a machine that may be either renamed or cloned is refused, and told where the data is")
     code, said = Machine(user, "other", "c").run("lockfsd ~/locks")
     t.same((code, "--data " + data in said), (t.EXIT_REFUSED, True), "a machine with a new name and a new ID starts no second cluster")
     t.same(user.data_directories(), [data], "no change of a name has made a second node")

@@ -13,8 +13,8 @@ NAMES = ["user.lockfs.token", "user.lockfs.node", "user.lockfs.mode"]
 LIBC = ctypes.CDLL(None, use_errno=True)
 
 
-def described(path, agent=os):
-    """What `path` (or a descriptor) says: token, node, mode."""
+def attributes(path, agent=os):
+    """Returns the attributes token, node and mode of a path or a descriptor."""
     return tuple(t.outcome(lambda name=name: agent.getxattr(path, name).decode())
                  for name in NAMES)
 
@@ -23,8 +23,8 @@ def listed(path, agent=os):
     return t.outcome(agent.listxattr, path)
 
 
-def nothing(path, what):
-    t.same((described(path), listed(path)), (("ENODATA",) * 3, []), what + ": there are no attributes")
+def check_no_attributes(path, what):
+    t.same((attributes(path), listed(path)), (("ENODATA",) * 3, []), what + ": there are no attributes")
 
 
 def claims(node):
@@ -32,49 +32,52 @@ def claims(node):
     path = node.path("l", "x")
     for what in (node.path(), node.path("l"), node.path(".lockfs"), node.path(".lockfs", "status"),
                  *(node.path("l", name) for name in ("last", "holders", ".limit"))):
-        nothing(what, os.path.relpath(what, node.mount))
+        check_no_attributes(what, os.path.relpath(what, node.mount))
 
     a, b, plain = t.Agent(), t.Agent(), t.plain(path)
-    nothing(plain, "an open file that nobody claims")
+    check_no_attributes(plain, "an open file that nobody claims")
     for how in ("acquire", "flock_file"):
         fd = a.acquire(path) if how == "acquire" else a.flock_file(path, t.EXCLUSIVE)
         row = t.rows(node.path("l", "holders"))[0]
-        t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"),
+        t.same(attributes(path), (str(a.token_of(fd)), row.node, "exclusive"),
                how + ": the attributes show token, node and mode")
-        t.same(described(path), (row.token, row.node, row.mode), "the attributes of a claim agree with `holders`")
-        t.same(described(plain), described(path), "another descriptor of the file shows the same attributes")
+        t.same(attributes(path), (row.token, row.node, row.mode), "the attributes of a claim agree with `holders`")
+        t.same(attributes(plain), attributes(path), "another descriptor of the file shows the same attributes")
         t.same(sorted(listed(path)), sorted(NAMES), "listxattr lists the attributes of a claim")
-        nothing(node.path("l"), "the lock of a claim")
+        check_no_attributes(node.path("l"), "the lock of a claim")
         a.close(fd)
-        nothing(plain, "a file after its release")
+        check_no_attributes(plain, "a file after its release")
     t.fails("ENOENT", "getxattr by the name of a released file", os.getxattr, path, NAMES[0])
 
     fa, fb = a.flock_file(path, t.SHARED), b.flock_file(path, t.SHARED)
-    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the newest of several shared claims")
-    t.same(described(path)[2], "shared", "the attribute of the mode says shared")
-    t.same(described(path, a), described(path), "a shared holder sees the same attributes as others")
+    t.same(attributes(path)[0], str(b.token_of(fb)), "the attributes show the newest of several shared claims")
+    t.same(attributes(path)[2], "shared", "the attribute of the mode says shared")
+    t.same(attributes(path, a), attributes(path), "a shared holder sees the same attributes as others")
     b.close(fb)
-    t.same(described(path)[0], str(a.token_of(fa)), "the attributes show the older claim after the newest has ended")
+    t.same(attributes(path)[0], str(a.token_of(fa)), "the attributes show the older claim after the newest has ended")
     a.close(fa)
 
     os.close(plain)
     fd = a.open(path, t.PLAIN, 0o666)
     a.lock_range(fd, 6, 1)  # F_SETLK, F_WRLCK
-    t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"), "the attributes show a claim by fcntl")
+    t.same(attributes(path), (str(a.token_of(fd)), row.node, "exclusive"), "the attributes show a claim by fcntl")
     a.close(fd)
 
     fd = a.acquire(path)
     a.unlink(path)
     t.same(t.outcome(a.getxattr, fd, NAMES[0]), "ENODATA", "an unlinked claim has no attributes")
     fb = b.acquire(path)
-    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the claim after an unlinked one")
+    t.same(attributes(path)[0], str(b.token_of(fb)), "the attributes show the claim after an unlinked one")
     a.kill()
     b.kill()
     os.rmdir(node.path("l"))
 
 
 def sizes(node):
-    """As the C library sees it: what it costs to ask with too little room."""
+    """
+    Calls getxattr and listxattr through the C library, with buffers that are empty, too small and just large
+    enough.
+    """
     path = node.unlimited("sized").encode()
     fd = t.acquire(node.unlimited("sized"))
     token = b"%d" % t.token_of(fd)
@@ -116,7 +119,7 @@ def others(node):
     for name in ("security.selinux", "system.posix_acl_access", "system.posix_acl_default"):
         t.fails("EOPNOTSUPP", "reading " + name, os.getxattr, path, name)
     for _ in range(100):
-        described(path)
+        attributes(path)
         listed(path)
     for name in NAMES + ["user.lockfs.x"]:
         t.fails("EPERM", "setting " + name, os.setxattr, path, name, b"1")
@@ -126,7 +129,7 @@ def others(node):
         t.fails("EOPNOTSUPP", "removing " + name, os.removexattr, path, name)
     t.fails("EOPNOTSUPP", "setting an attribute on the root", os.setxattr, node.mount, "user.x", b"1")
     t.same(t.status(node)["last_index"], before, "calls for attributes add no entry to the log")
-    t.same(described(path)[0], str(t.token_of(fd)), "the token's attribute outlasts the refused changes")
+    t.same(attributes(path)[0], str(t.token_of(fd)), "the token's attribute outlasts the refused changes")
     os.close(fd)
 
 
@@ -139,23 +142,23 @@ def users(node):
     member.setgid(NOBODY)
     member.setuid(NOBODY)
     fd = t.acquire(path + "/x")
-    number = str(t.token_of(fd))
+    token = str(t.token_of(fd))
 
     def sees(mode):
         os.chmod(path, mode)
-        return [described(path + "/x", agent)[0] for agent in (nobody, member)]
+        return [attributes(path + "/x", agent)[0] for agent in (nobody, member)]
 
-    t.same(sees(0o755), [number, number], "everybody may read the attributes in a lock of mode 0755")
+    t.same(sees(0o755), [token, token], "everybody may read the attributes in a lock of mode 0755")
     t.same(sees(0o711), ["EACCES", "EACCES"], "others may not read the attributes in a lock of mode 0711")
     t.fails("EACCES", "a user's read of `holders` in a lock of mode 0711", nobody.cat, path + "/holders")
     t.same(listed(path + "/x", nobody), [], "listxattr lists nothing for a user who may not read the attributes")
     result = t.run(["runuser", "-u", "nobody", "--", "ls", "-l", path + "/x"])
     t.same((result.returncode, result.stderr), (0, ""), "ls -l succeeds for a user who may not read the attributes")
-    t.same(sees(0o751), ["EACCES", number], "only the group may read the attributes in a lock of mode 0751")
-    t.same(sees(0o715), [number, "EACCES"], "only others may read the attributes in a lock of mode 0715")
+    t.same(sees(0o751), ["EACCES", token], "only the group may read the attributes in a lock of mode 0751")
+    t.same(sees(0o715), [token, "EACCES"], "only others may read the attributes in a lock of mode 0715")
     os.chmod(path, 0o755)
     os.chmod(path + "/x", 0o600)
-    t.same(described(path + "/x", nobody)[0], "EACCES", "a claim of mode 0600 tells its owner only")
+    t.same(attributes(path + "/x", nobody)[0], "EACCES", "other users cannot read the attributes of a claim of mode 0600")
     os.chmod(path + "/x", 0o666)
     t.fails("EPERM", "another user's setxattr", nobody.setxattr, path + "/x", NAMES[0], b"1")
     os.close(fd)
@@ -169,13 +172,13 @@ def programs(node):
     path = node.path("l", "x")
     fd = t.acquire(path)
     os.write(fd, b"me\n")
-    number = t.token_of(fd)
+    token = t.token_of(fd)
     result = t.run(["getfattr", "-d", "--absolute-names", path])
     t.same(sorted(result.stdout.split("\n")[1:4]),
-           sorted('%s="%s"' % pair for pair in zip(NAMES, described(path))),
+           sorted('%s="%s"' % pair for pair in zip(NAMES, attributes(path))),
            "getfattr -d shows the attributes of a claim")
     result = t.run(["getfattr", "--only-values", "-n", "user.lockfs.token", path])
-    t.same(result.stdout, str(number), "getfattr --only-values prints the token")
+    t.same(result.stdout, str(token), "getfattr --only-values prints the token")
     t.same(t.run(["getfattr", "-d", node.path("l")]).stdout, "", "getfattr -d of a lock prints nothing")
     result = t.run(["setfattr", "-n", "user.lockfs.token", "-v", "1", path])
     t.ok(result.returncode == 1 and "not permitted" in result.stderr, "setfattr is refused")

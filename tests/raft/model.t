@@ -1,8 +1,12 @@
 #!/usr/bin/python3 -B
-"""spin finds no fault in any state of raft/model.pml, and finds one whenever a rule is taken out.
+"""Checks raft/model.pml with the model checker spin.
 
-Witnesses show that the model reaches the situations that the rules are about. Without FULL=1 only the bounds
-of the counterexamples are searched, which is too little after a change of the model."""
+No reachable state may violate an assertion, and removing any one rule must produce a counterexample. Further
+searches, selected by WITNESS, show that the model reaches the situations that the rules are about.
+
+Without FULL=1, only the small bounds of the counterexamples are searched. Use FULL=1 after changing the
+model.
+"""
 
 import functools
 import os
@@ -21,7 +25,7 @@ FOUR_TERMS = (4, 0, 0, 0)
 KEYED = (1, 1, 2, 2)
 ALL_BOUNDS = [(2, 2, 1, 0), (2, 1, 3, 0), (3, 1, 1, 0), (4, 0, 1, 0), KEYED, (1, 2, 1, 2), (2, 1, 1, 2)]
 
-# For each rule, the assertion that fails without it, and within which bounds.
+# For each rule, the assertion that fails without it, and the bounds that are needed to show that.
 AGREE, LEASE, READ_LEASE = "entries_agree", "lease_read_is_fresh", "read_lease_read_is_fresh"
 RULES = {
     "VOTE_COMPARES_LOGS": (AGREE, TWO_TERMS),
@@ -58,8 +62,8 @@ RULES = {
 }
 KEYED_WITNESSES = ["COMMIT_PAST_KEYED_LEASE", "COMMIT_PAST_PROPOSER"]
 
-# Compiling takes longer than finding a counterexample. So one verifier serves all of them: it takes the model's
-# switches from its environment.
+# Compiling takes longer than finding a counterexample, so all searches with the same bounds share one
+# verifier. It reads the model's switches from environment variables.
 SWITCHES = ("WITHOUT", "ONLY", "WITNESS")
 SWITCHED_MODEL = "".join("hidden byte {0}_value = c_expr {{ {0}_SWITCH }};\n#define {0} {0}_value\n".format(switch)
                          for switch in SWITCHES) + '#include "%s"\n' % MODEL
@@ -69,7 +73,7 @@ SWITCHED_CFLAGS = ["-O0", "-DNOBOUNDCHECK", "-DP_REVERSE",
 
 
 def values_in_model(switch):
-    """The values that the model defines for a switch, by name, in the paragraph that describes it."""
+    """Returns the values of a switch by name, from the #define lines that follow its description in the model."""
     with open(MODEL) as file:
         paragraph = re.search(r"-D%s=NAME(.*?)#ifndef" % switch, file.read(), re.S)[1]
     return dict(re.findall(r"#define (\w+) (\d+)", paragraph))
@@ -77,7 +81,7 @@ def values_in_model(switch):
 
 @functools.cache
 def make_verifier(model, bounds, *cflags):
-    """Returns the path of the program."""
+    """Generates and compiles a verifier, and returns its path."""
     sizes = ["-D%s=%d" % pair for pair in zip(("TERMS", "COMMANDS", "READ_LEASES", "KEYS"), bounds)]
     verifier = os.path.join(tempfile.mkdtemp(dir="."), "pan")
     for command in (["spin", *sizes, "-a", model],
@@ -95,14 +99,17 @@ def verify(*command, depth=100000):
 
 
 def search(bounds, depth=100000, **switches):
-    """A short search, which is not worth optimizing."""
+    """Runs a short search with these switches. Its verifier is compiled without optimization, to save time."""
     values = ["%s=%s" % (switch, values_in_model(switch)[switches[switch]] if switch in switches else 0)
               for switch in SWITCHES]
     return verify("env", *values, make_verifier("switched.pml", bounds, *SWITCHED_CFLAGS), depth=depth)
 
 
 def is_proof(output):
-    """The verifier reports "errors: 0" and exits with 0 also after a search that it has cut short."""
+    """
+    Returns whether a search was complete and found no error. An incomplete one also prints "errors: 0" and
+    exits with 0.
+    """
     return ("Full statespace search" in output and "errors: 0\n" in output and
             not re.search(r"too small|not completed|MEMLIM|out of memory|failed", output))
 

@@ -1,7 +1,9 @@
 #!/usr/bin/python3 -B
-"""Simulated daemons join, move, are removed, change their key and start on old disks without a violation.
+"""Runs the simulator with whole daemons, which join, move, are removed, change their key and start from old
+disks. No invariant may be violated.
 
-SEED=n is the first seed; without it, one from the clock."""
+SEED=n sets the first seed, which by default comes from the clock.
+"""
 
 import os
 import re
@@ -18,7 +20,7 @@ COUNTERS = ("machines_joined", "machines_removed", "machines_moved", "keys_chang
 SOAK_SEEDS = {
     "1888": "a spare refuses the clone of a learner that has only just connected",
     "1798858878001024": "a reverted sole voter admits no node while it waits for its spares",
-    "1798859546006760": "a copy whose replacement is interrupted remembers its own --listen",
+    "1798859546006760": "a clone whose replacement is interrupted remembers its own --listen",
 }
 
 
@@ -38,7 +40,7 @@ ok(digest(first) == digest(first), "the same seed gives the same digest for daem
 
 result = simulate("--seed", "101", "--runs", "12", "--jobs", "2")
 ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in COUNTERS),
-   "daemons meet copies, liars and overlapping changes of the key, and recover", result.stdout)
+   "daemons recover from clones, lying peers and overlapping key changes", result.stdout)
 for seed, behaviour in SOAK_SEEDS.items():
     result = simulate("--seed", seed, "--all-profiles")
     ok(result.returncode == 0, behaviour, result.stdout)

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""Simulated clusters with many members: 1,024 of the consensus core, and 64 whole nodes, which join one by one.
+"""Simulates large clusters: 1,024 members with only the Raft core, and 64 whole nodes that join one by one.
 
-tests/README.md has the command for 1,024 whole nodes, which takes minutes."""
+tests/README.md has the command for 1,024 whole nodes, which takes minutes.
+"""
 
 import re
 

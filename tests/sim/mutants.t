@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""The simulator must detect each mutant (a deliberate bug in the Raft core, the node or the daemon), in a run that
-passes without the mutant.
+"""Tests that the simulator detects each mutant, which is a deliberate bug in the Raft core, the node or the
+daemon. The same run must pass without the mutant.
 
-The search begins at the seed in known_seeds. After a change of the node or the simulator a seed stands
-for another run, and the search then takes longer, until search_mutants --write has renewed that file."""
+The search starts at the seed in known_seeds. A change to the node or the simulator changes what each seed
+does, so the search takes longer until `search_mutants --write` has updated that file.
+"""
 
 import functools
 import re
@@ -27,7 +28,7 @@ def is_found(result, options):
 
 @functools.cache
 def run_without_mutant(seed, *options):
-    """Many bugs are found by the same run."""
+    """The result is cached, because one seed often detects many mutants."""
     return run(SIM, "--seed", seed, *options)
 
 
@@ -47,7 +48,7 @@ def test_mutant(name, seed, *options):
 def test():
     known = known_seeds()
     names = [line.split()[0] for line in run(MUTANTS, "--list-mutants").stdout.splitlines()]
-    ok(len(names) > 0 and run(SIM, "--list-mutants").stdout == "", "what ships has no mutants")
+    ok(len(names) > 0 and run(SIM, "--list-mutants").stdout == "", "the normal build contains no mutants")
     for name in names:
         lines = [line for line in known if line[0] == name]
         ok(len(lines) > 0, name + " has a known seed")

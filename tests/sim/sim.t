@@ -1,8 +1,10 @@
 #!/usr/bin/python3 -B
-"""Simulates 10^6 events in clusters, some of them with complete nodes and callers, and expects no violation.
+"""Runs the simulator on the Raft core and on whole nodes, with various fault profiles, and expects no violation.
+The simulator's counters must show that the runs reached the situations that they are meant to test.
 
-SEED=n is the first seed; without it, one from the clock. Each is printed. OLD=n is how old clusters are
-when they begin; without it, some are young, and some are old."""
+SEED=n sets the first seed, which by default comes from the clock and is printed. OLD=n sets the simulated age
+of the clusters. By default, both new and old clusters are run.
+"""
 
 import os
 import re
@@ -24,8 +26,10 @@ def has_reached(result, counters):
 
 
 def explore(*options, events, seed=1, counters=()):
-    """Simulates seed after seed, in three parts that add up to about `events`, and returns their combined result.
-    Without FULL=1 it stops after the first part by which all `counters` have been reached."""
+    """
+    Simulates consecutive seeds, in three batches of about `events` in total, and returns the combined result.
+    Without FULL=1 it stops as soon as a batch ends with all `counters` above zero.
+    """
     output = ""
     for _ in range(3):
         result = run(SIM, *options, "--seed", str(seed), "--total-events", str(events // 3))
@@ -73,7 +77,7 @@ def test_runs():
     other = run(SIM, "--seed", first + "1", "--events", "20000")
     ok(digest(one.stdout) != digest(other.stdout), "another seed gives another digest")
 
-    # Always the same seeds, of which it is known that they try all that there is.
+    # These fixed seeds are known to reach every counter.
     result = run(SIM, "--seed", "1", "--total-events", str(EVENTS), "--jobs", "2", "--want-all")
     ok(result.returncode == 0, "the runs of the Raft core reach every counter", result.stdout)
 
@@ -102,7 +106,7 @@ def test_root():
                          counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or live_restarts),
-           " ".join(["lockfiles go with their machines, and flock files exclude", *live_restarts]), result.stdout)
+           " ".join(["lockfiles expire with their nodes, and flock files have one holder", *live_restarts]), result.stdout)
 
 
 def test_holders():
@@ -115,7 +119,7 @@ def test_holders():
                          counters=counters + more)
         tried = has_reached(result, counters + more)
         ok(result.returncode == 0 and tried,
-           " ".join(["holders are watched, and only lockfiles with a PID go with a machine", *live_restarts]), result.stdout)
+           " ".join(["holders are watched, and only lockfiles with a PID expire with their node", *live_restarts]), result.stdout)
 
 
 def test_fences():
@@ -125,14 +129,14 @@ def test_fences():
                          counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or live_restarts),
-           " ".join(["two jobs never run under one lock", *live_restarts]), result.stdout)
+           " ".join(["two process trees never run under one lock", *live_restarts]), result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
     ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "185")
-    ok(result.returncode == 0, "a job that has upgraded its flock is not killed when its session ends", result.stdout)
+    ok(result.returncode == 0, "a process that has upgraded its flock is not killed when its session ends", result.stdout)
     for seed in "7462", "8058":
         result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", seed)
-        ok(result.returncode == 0, "no job goes on after a snapshot has hidden the expiry of some of its bytes", result.stdout)
+        ok(result.returncode == 0, "no holder keeps running after a snapshot has hidden the expiry of some of its byte ranges", result.stdout)
     result = run(SIM, "--kind", "node", "--fence", "--profile", "leases", "--seed", "1", "--total-events", "100000")
     ok(result.returncode == 0, "claims exclude each other although the fencer stops nobody", result.stdout)
 
@@ -171,7 +175,7 @@ def test_jobs():
                          counters=() if live_restarts else counters)
         tried = has_reached(result, counters)
         ok(result.returncode == 0 and (tried or live_restarts),
-           " ".join(["jobs keep to their attempts, and their records are true", *live_restarts]), result.stdout)
+           " ".join(["jobs do not exceed their attempts, and their records are correct", *live_restarts]), result.stdout)
 
 
 def test_operator():
@@ -206,7 +210,7 @@ def test_damage():
 
 
 def test_read_leases():
-    """That the profile finds the deliberate bugs of read leases is checked by mutants.t."""
+    """mutants.t checks that this profile detects deliberate bugs in read leases."""
     for options, events, counters in (
             ([], 400000, ("reads_by_read_lease", "keyed_read_leases", "leaseholders_passed", "commits_held", "grantors_deposed",
                             "clocks_stopped")),

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The role of examples/ansible, run by Debian's Ansible over SSH against machines with systemd."""
+"""Tests the role in examples/ansible, by running Debian's Ansible over SSH against containers with systemd."""
 
 import re
 import shutil
@@ -10,7 +10,7 @@ from system_test import c, t
 PACKAGES = "--no-install-recommends ansible-core openssh-server python3-apt sudo xz-utils"
 PLAYBOOK = s.example("An Ansible role", "examples/ansible/README.md").strip()
 JOIN_TOKEN = re.compile(r":7101\\*/[\w+/]{40}")
-# The containers cannot reach Debian, so their lists of packages have to look fresh.
+# The containers cannot reach a Debian mirror, so their package lists must look up to date.
 PREPARE = r"""apt install %s; touch /var/lib/apt/lists
     ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519; cp .ssh/id_ed25519.pub .ssh/authorized_keys
     echo 'StrictHostKeyChecking accept-new' >.ssh/config

@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""The archive for amd64 on machines whose root has nothing else: no shell, library, terminfo or time zone."""
+"""Tests the release archive for amd64 in chroots that contain nothing else: no shell, libraries, terminfo or
+time zones.
+"""
 
 import os
 import re
@@ -9,7 +11,7 @@ import subprocess
 import system_test as s
 from system_test import c, t
 
-# Neither `files` nor `dns` is among them.
+# This lists neither `files` nor `dns`. The static programs must work regardless.
 NSSWITCH = "hosts: myhostname resolve [!UNAVAIL=return] sss\npasswd: sss\ngroup: sss\n"
 SERVER = "first.lockfs.test"
 
@@ -22,7 +24,7 @@ class Machine:
             os.mkdir("%s/%s" % (self.root, name))
         t.put(self.root + "/etc/nsswitch.conf", NSSWITCH, t.PLAIN)
         t.put(self.root + "/etc/resolv.conf", "nameserver %s\n" % dns, t.PLAIN)
-        # A program that looks for a shared library waits here for ever.
+        # A program that tries to load a shared library would block on this FIFO.
         os.mkfifo(self.root + "/etc/ld.so.cache")
         node.init.run("sh", "-ec", 'mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"',
                       self.root)
@@ -69,7 +71,7 @@ def make_cluster(first, second):
 
 
 def lock_and_live_restart(first, second):
-    """The command that holds the lock is the server of the page."""
+    """`lockfs web` serves as the long-running command, since the chroot has no other programs."""
     holder = first.spawn(*first.argv("/bin/lockfs", "run", "/locks/job", "--", "/bin/lockfs", "web"))
     first.node.wait_for_log("http://")
     t.ok(second.is_excluded(), "lockfs run excludes the other machine")
@@ -114,7 +116,7 @@ def what_is_missing(machine):
 
 
 def installation(machine):
-    """BusyBox is added, as on Alpine."""
+    """Runs the install script with only BusyBox, as on Alpine."""
     def shell(script):
         code, said = machine.outside(*machine.argv("/busybox/sh", "-ec", "export PATH=/usr/local/bin:/usr/local/sbin:"
                                                    "/busybox:/sbin; " + script))
@@ -135,7 +137,7 @@ def installation(machine):
     shell("kill $(cat /var/lib/lockfs/lock)")
     t.wait_until(lambda: shell("/usr/local/libexec/lockfs/install --remove")[0] == 0)
     t.same(shell("test ! -e /locks -a -e /var/lib/lockfs/cluster; ! find /usr/local -type f | grep .")[0], 0,
-           "a removal takes the guard and all files, and keeps the data")
+           "uninstalling removes the guard and all files, and keeps the data")
 
 
 def test():

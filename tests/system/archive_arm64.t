@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
-"""An emulated node from the arm64 archive leads two nodes from the amd64 archive, and all three reach the same state
-digest."""
+"""Tests the release archive for arm64 under qemu-user, as the leader of two nodes from the amd64 archive. All
+three must reach the same state digest.
+"""
 
 import glob
 import os
@@ -11,20 +12,20 @@ import sys
 import system_test as s
 from system_test import c, t
 
-# The daemon executes itself, so the kernel must know the emulator. From Linux 6.7 on, a user namespace
-# can have its own binfmt_misc, and the machine stays as it is.
+# The daemon re-executes itself, so the emulator must be registered in binfmt_misc. Since Linux 6.7 a user
+# namespace can have its own binfmt_misc, which leaves the host unchanged.
 ENTER = r"""mount -t binfmt_misc binfmt_misc /proc/sys/fs/binfmt_misc &&
     printf %s ':arm64:M:18:\xb7\x00::/usr/bin/qemu-aarch64:' >/proc/sys/fs/binfmt_misc/register && exec "$0" inside"""
-# A COMMAND_DIGEST in the log: its sender, and its value.
+# Matches a COMMAND_DIGEST in the Raft log, and captures its sender and its value.
 DIGEST = re.compile(rb"\x08\x2d\x10(.)\x19.{8}.{2,40}?\xf1\x01(.{8})", re.S)
-# An election would put off the comparison, which comes a minute after the term has begun.
+# Long timeouts prevent elections. Digests are compared a minute into a term, so an election would delay that.
 PATIENT = ("--ttl", "60", "--election-ms", "6000")
-# Bytes above 127 are negative in a `char` of amd64 only.
+# A non-ASCII name, because `char` is signed on amd64 and unsigned on arm64.
 NAME = "größe"
 
 
 def digests(node):
-    """The first digest of each member."""
+    """Returns the first digest of each member in this node's Raft log."""
     found = {}
     for path in sorted(glob.glob(node.data + "/**", recursive=True)):
         if os.path.isfile(path):
@@ -43,7 +44,7 @@ def test():
     cluster.start()
     t.ok(cluster.leader() is arm and "qemu" in os.readlink("/proc/%d/exe" % arm.worker_pid()), "the emulated node leads")
 
-    # The emulator refuses ioctls that it does not know, and the tool takes locks by those of lockfs.
+    # Take the locks with the amd64 tool, because the emulator refuses the ioctls of lockfs.
     tool = folders["amd64"] + "/bin/lockfs"
     arm.init.run(tool, "run", "--once-per", "day", arm.path(NAME + ".job"), "--", "true")
     arm.init.run(tool, "lock", "--reason", NAME, arm.path("by-hand"))

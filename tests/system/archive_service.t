@@ -1,5 +1,7 @@
 #!/usr/bin/python3 -B
-"""The archive under systemd: the commands of docs/install.md install it, upgrade it under a held lock, and remove it."""
+"""Tests the release archive in a container with systemd. It is installed with the commands of docs/install.md,
+upgraded while a lock is held, and removed.
+"""
 
 import glob
 import shutil
@@ -44,7 +46,7 @@ def test():
     check("""/usr/local/libexec/lockfs/install --remove
         test ! -e /locks -a -e /var/lib/lockfs/cluster -a -e /etc/lockfs/lockfsd.conf
         test -z "$(pgrep lockfsd; find /usr/local -type f; find /etc/systemd /sbin/ -name '*lockfs*')" """,
-          "a removal takes the guard and all files, and keeps options and data")
+          "uninstalling removes the guard and all files, and keeps options and data")
 
 
 t.main(test, limit_s=1700)

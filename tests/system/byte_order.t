@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""On an emulated s390x, which is big-endian, all that is stored, sent or hashed has the bytes that it has on amd64."""
+"""Tests that everything that is stored, sent or hashed has the same bytes on a big-endian machine.
+
+It cross-compiles tests/unit/wire/test_byte_order.c for s390x, and runs it under qemu-user.
+"""
 
 import glob
 

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""In clean roots of other releases of Debian, lockfs builds without a warning and passes some tests.
+"""Builds lockfs without warnings, and runs some tests, in clean chroots of other Debian releases.
 
-debian.t [RELEASE...]. Debian 11 has the oldest libraries that are supported, and testing the newest.
+Usage: debian.t [RELEASE...]. Debian 11 has the oldest supported libraries, and testing has the newest.
 """
 
 import os
@@ -14,7 +14,7 @@ ENTER = 'mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chr
 MAKE = "make -j$(nproc) WERROR=1 "
 PACKAGES = ("apt-get update; apt-get -y dist-upgrade; make packages; "
             "apt-get -y install --no-install-recommends e2fsprogs iproute2 nftables perl")
-# No systemd starts the daemon here, so nobody may get a lock.
+# The chroot has no systemd to start the daemon, so locking must fail after the installation.
 INSTALL = "rm -rf /locks; apt-get -y install --reinstall ./build/lockfs_*.deb; ! flock /locks/x true"
 # These rely on how libfuse treats requests, and on the C library's system calls.
 TESTS = (" check-mount TESTS='tests/mount/flock.t tests/mount/kernel.t tests/mount/monitoring.t "
@@ -31,10 +31,10 @@ RELEASES = {
 def test():
     for release in sys.argv[1:] or RELEASES:
         root = s.debian(release, "make")
-        # The root reaches Debian's archive as this machine does.
+        # Copy the host's apt settings, such as its proxy, into the chroot.
         t.put(root + "/etc/apt/apt.conf.d/host", s.must("apt-config", "dump", "Acquire::http", "Acquire::Check-Date",
                                                         "Acquire::Check-Valid-Until"), t.PLAIN | os.O_TRUNC)
-        # The root keeps its last build. Changed files get the current time, because their own may be older than that.
+        # The chroot keeps its last build. Changed files get the current time, so that make sees them as newer.
         s.must("rsync", "-a", "--checksum", "--no-times", "--delete", "--exclude=/build", "--exclude=/.git",
                t.REPOSITORY + "/", root + "/src")
         for script in RELEASES[release]:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The recipe "Programs with a fixed lock path" of docs/recipes.md, under systemd and across reboots."""
+"""Runs the recipe "Programs with a fixed lock path" of docs/recipes.md under systemd, across restarts and reboots."""
 
 import system_test as s
 from system_test import t
@@ -18,7 +18,7 @@ def reboot(box):
 def test():
     box, = s.containers(1)
     box.check("apt-get install ./build/*.deb; lockfs init")
-    box.check(s.example("Programs with a fixed lock path"), "the recipe")
+    box.check(s.example("Programs with a fixed lock path"), "the recipe succeeds")
     box.check(SHARED, "the fixed paths lead into lockfs")
     box.check("systemctl restart lockfsd; " + SHARED, "the fixed paths lead into lockfs right after a restart of lockfsd")
     box.check("systemctl stop lockfsd; " + REFUSED, "locking fails while lockfsd is stopped")

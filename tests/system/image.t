@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
-"""
-`make image` builds an image whose daemon podman runs, and whose `lockfs` runs in an empty image. Other
-containers keep their locks' directory over stops and kills of the daemon, and never get a local lock.
+"""Tests the container image of `make image` with podman.
+
+The daemon runs in one container, and applications lock from others. They must be able to lock again after the
+daemon is restarted, and must never get a local lock. The image's `lockfs` must also work in an empty image.
 """
 
 import image_test as i
@@ -20,7 +21,7 @@ DOCTOR = "(podman run --rm --pid=host %s app lockfs doctor %s || true) | tee /de
 
 
 def start_application(machine):
-    """It runs before the daemon does, as may happen after a boot."""
+    """Starts an application container before the daemon, as may happen after a boot."""
     machine.must("""mkdir /run/lockfs /run/app
         printf 'FROM %s\\nCOPY --from=%s /usr/bin/lockfs /bin/\\n' >/run/app/Containerfile
         podman build -t app /run/app
@@ -34,14 +35,14 @@ def check_no_lock(machine, when):
 
 
 def hold(machine):
-    """Leaves the exit status of a holder in the application's /status."""
+    """Starts a holder in the application container. Its exit status will be written to /status there."""
     machine.must("podman exec -d app sh -c 'rm -f /status; lockfs run --any-owner %s/x -- sh -c \"touch /held; sleep inf\"; "
                  "echo $? >/status'" % LOCKS)
     machine.soon("podman exec app rm /held", "a container of %s holds the lock" % machine.name)
 
 
 def start_job(machine, name, forecast="flock.*sleep"):
-    """The job is an ordinary user's, in a container of its own."""
+    """Starts flock(1) as an ordinary user in a new container, and returns the path of its lock."""
     lock = "%s/%s" % (LOCKS, name)
     machine.must("podman run -d --replace --name %s -u 1001 %s %s flock %s sleep inf" % (name, VOLUME, i.BASE, lock))
     machine.soon("podman exec lockfsd lockfs status %s | grep 'would stop %s'" % (lock, forecast),

@@ -49,7 +49,7 @@ tmp_dir = "%s"
 
 
 def podman_environment(name, store=None):
-    """For a podman with a store of its own, which also sees the images that were built."""
+    """Returns the environment for a podman with a private store. By default it can also read the images of build()."""
     home = "%s/%s.podman" % (t.base(), name)
     os.makedirs(home, exist_ok=True)
     places = (store, store + ".run", "") if store else (home + "/store", home + "/run", '"%s"' % STORE)
@@ -60,7 +60,7 @@ def podman_environment(name, store=None):
 
 
 def build():
-    """Makes the three images. Returns the environment of the podman that has them."""
+    """Builds IMAGE, BASE and BUSYBOX. Returns the environment for the podman that stores them."""
     environment = podman_environment("builder", STORE)
 
     def add(name, make_root, *options):
@@ -120,7 +120,7 @@ class Machine:
             os.rmdir(directory)
 
     def run(self, script, timeout_s=120):
-        """The exit status of the script, and what it printed."""
+        """Runs a bash script on the machine, and returns its exit status and output."""
         return tuple(self.init.begin("run_script", script, self.environment, timeout_s).finish(timeout_s + 30))
 
     def must(self, script, timeout_s=120):
@@ -130,19 +130,19 @@ class Machine:
         return said
 
     def check(self, script, name, timeout_s=120):
-        """One test point: the script succeeds, or else the test ends. Returns what it printed."""
+        """Checks that the script succeeds, and returns its output. A failure ends the test."""
         code, said = self.run(script, timeout_s)
         if not t.same(code, 0, name):
             raise RuntimeError(said[-3000:] + "\n" + self.run(self.diagnosis)[1])
         return said
 
     def soon(self, script, name, timeout_s=30):
-        """The same for a script that is repeated until it succeeds."""
+        """Like check(), but retries the script until it succeeds or the timeout expires."""
         loop = "until said=$(exec 2>&1; %s\n); do [ $SECONDS -lt %d ] || { echo \"$said\"; exit 1; }; sleep 1; done"
         return self.check(loop % (script, timeout_s * t.SLOW) + '; echo "$said"', name, timeout_s + 60)
 
     def refuses(self, script, reason, name):
-        """One test point: the script fails, and prints something that matches `reason`."""
+        """Checks that the script fails, and that its output matches the regular expression `reason`."""
         code, said = self.run(script)
         if not t.ok(code not in (0, None) and re.search(reason, said), name):
             t.note("%r: %s" % (code, said))

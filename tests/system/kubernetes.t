@@ -1,9 +1,9 @@
 #!/usr/bin/python3 -B
-"""
-The manifests of examples/kubernetes run on a real Kubernetes of three nodes. The voters form their cluster
-without a person, the examples lock, and all of it survives the loss of pods and of a voter's disk.
+"""Runs the manifests of examples/kubernetes on a real Kubernetes cluster of three nodes.
 
-The API server only validates the PodDisruptionBudget and the preference for different zones. All else runs.
+The voters must form their cluster unattended, the example workloads must get their locks, and both must
+survive the loss of pods and of a voter's disk. The PodDisruptionBudget and the preference for different zones
+are only validated by the API server, not exercised.
 """
 
 import re
@@ -20,7 +20,7 @@ MEMBERS = K + "exec voter-1 -- cat /locks/.lockfs/members"
 DIAGNOSIS = ("kubectl get pods -A -o wide; kubectl get events -A --field-selector type=Warning | tail -20; "
              "for app in voter learner; do " + K + "logs --prefix --tail 15 -l app=lockfs-$app; done; "
              "kubectl logs --prefix -c service -l app=leader; " + MEMBERS)
-# Kubernetes waits ever longer before it starts a container again.
+# This allows for the growing back-off with which Kubernetes restarts a container.
 TIMEOUT_S = 180
 PATCH_CRONJOB = """kubectl patch cronjob report -p '{"spec": {%s}}'"""
 LOCKS = "/run/lockfs/locks"
@@ -39,12 +39,12 @@ class Scene:
         return self.control.soon(script, name, TIMEOUT_S)
 
     def check_members(self, name):
-        """Each node has its learner once, so those of earlier pods have left."""
+        """Checks that there are exactly three voters and three learners, so the members of earlier pods have left."""
         self.soon(MEMBERS + " | awk '{ print $2, $4 }' | sed s/self/up/ | sort | uniq -c | xargs | "
                   "grep -x '3 ephemeral up 3 voter up'", name)
 
     def check_token_grows(self, name):
-        """On each node, from a container that is not restarted."""
+        """Takes a lock on each node, from a container that is never restarted, and checks that the tokens grow."""
         script = "kubectl exec %s -- /tool/lockfs run -n %s/probe -- sh -c 'echo $LOCKFS_TOKEN'"
         tokens = [self.token] + [int(self.soon(script % ("probe-" + node.name + " -c service", LOCKS),
                                                "%s: a pod on %s gets a lock" % (name, node.name)))
@@ -53,7 +53,7 @@ class Scene:
         self.token = tokens[-1]
 
     def start_probes(self):
-        """Pods like those of the Deployment, which only sleep."""
+        """Starts a pod on each node that is configured like those of the Deployment, but only sleeps."""
         for node in self.kubernetes.nodes:
             self.control.must("""kubectl get deployment leader -o json | /usr/bin/python3 -c 'if True:
                 import json, sys
@@ -105,7 +105,7 @@ def check_voters(scene):
     scene.control.must(K + "delete pvc/data-voter-0 pod/voter-0")
     scene.soon(K + "exec voter-0 -- grep -E '^voter-0-2 voter [a-z]+ self' /locks/.lockfs/members",
                "voter-0 has lost its disk: it begins no second cluster, but joins and gets a vote")
-    scene.check_members("the member that voter-0 was has been removed")
+    scene.check_members("the former member of voter-0 has been removed")
     scene.check_token_grows("after the lost disk")
 
 

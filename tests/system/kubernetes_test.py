@@ -1,9 +1,9 @@
 """
-A real Kubernetes on machines of image_test.py. The first one has etcd, the control plane, CoreDNS and a
+Starts a real Kubernetes on machines of image_test.py. The first runs etcd, the control plane, CoreDNS and a
 registry; each of the others has containerd and a kubelet. There is no kube-proxy, no limit on resources,
 and no provisioner: each node has one local volume.
 
-Debian has no Kubernetes. Its programs come from PATH, or else from conda-forge if micromamba is there.
+Debian has no Kubernetes. Its programs come from PATH, or else from conda-forge if micromamba is installed.
 """
 
 import json
@@ -33,13 +33,13 @@ cni = {{bin_dir = "/usr/lib/cni", conf_dir = "{home}/cni"}}
 registry.mirrors."docker.io".endpoint = ["http://{registry}"]
 registry.mirrors."{registry}".endpoint = ["http://{registry}"]
 """
-# A kubelet sets these for the whole kernel, unless it finds them so. It is shown files of its own.
+# A kubelet would set these sysctls for the whole host. Files with the wanted values are mounted over them instead.
 KERNEL_SETTINGS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10, "kernel/panic_on_oops": 1,
                    "kernel/keys/root_maxkeys": 1000000, "kernel/keys/root_maxbytes": 25000000}
 
 
 def find_programs():
-    """A PATH that has them, or None."""
+    """Returns a PATH that contains all PROGRAMS, installing them if possible. Returns None if some are missing."""
     path = "%s:%s:%s/bin" % (s.ENVIRONMENT["PATH"], os.environ["PATH"], PREFIX)
 
     def has_all():
@@ -56,7 +56,7 @@ def _put_json(path, value):
 
 
 class Kubernetes:
-    """`control` runs kubectl as the administrator, and a podman that has the images."""
+    """A running cluster. On the machine `control`, kubectl has administrator rights and podman has the images."""
 
     def __init__(self, path, node_count):
         self.control, *self.nodes = i.machines(1 + node_count)
@@ -141,7 +141,7 @@ class Kubernetes:
             "syncFrequency": "10s", "volumePluginDir": home + "/plugins"})
         for name, value in KERNEL_SETTINGS.items():
             node.must("file=$(mktemp -p /run); echo %d >$file; mount --bind $file /proc/sys/%s" % (value, name))
-        # Both programs write to fixed paths there.
+        # containerd and the kubelet write to fixed paths in these directories.
         for directory in ("/var/lib", "/var/log"):
             node.must("mkdir -p {0}{1}; mount --bind {0}{1} {1}".format(home, directory))
         self._start(node, "containerd --config %s/containerd.toml" % home)

@@ -1,5 +1,9 @@
 #!/usr/bin/python3 -B
-"""systemd reloads and stops nginx with each KillMode that docs/recipes.md allows. `lockfs run` must make no difference."""
+"""Tests that `lockfs run` does not change how a real service gets its signals.
+
+systemd reloads and stops nginx during an upload, with each KillMode that docs/recipes.md allows, both with
+and without `lockfs run`. The log of nginx shows which signals arrived.
+"""
 
 import itertools
 import os
@@ -71,7 +75,7 @@ def outcome(box, mode, stop, forks, is_locked):
     box.run("systemctl stop --no-block web")
     if stop == signal.SIGQUIT:
         logged("exited with code 0", 3)  # the idle worker
-        t.comes_true(lambda: len(signals_of(master)) > 2, 0.5)  # time for a second copy to arrive
+        t.comes_true(lambda: len(signals_of(master)) > 2, 0.5)  # wait for a possible duplicate
         if is_locked:
             box.check("! flock -n /locks/web.lock true", "the lock is held while a worker finishes its request")
     else:

@@ -13,7 +13,7 @@ import system_test as s
 from procedures import Procedure, join_token, sections
 from system_test import c, t
 
-PLAYED_ELSEWHERE = {
+TESTED_ELSEWHERE = {
     "Upgrade from 0.10": "upgrade.t",
     "Two machines and a third vote": "recipes.t",
     "Autoscaling": "recipes.t",
@@ -28,7 +28,7 @@ DATA = "/var/lib/lockfs"
 
 
 class Site:
-    """A network on which machines are added. It remembers the highest token that they have granted."""
+    """A network to which the test adds machines. It tracks the highest token that any of them has granted."""
 
     image = None
 
@@ -76,7 +76,7 @@ def configure(box, lines):
 
 
 def lists(procedure, box, **roles):
-    """Checks that `lockfs member` comes to list just these nodes in each role, and all of them as up."""
+    """Checks that `lockfs member` eventually lists exactly these nodes in each role, and all of them as up."""
     command = procedure.quote("lockfs member")
     wanted = sorted((name, role, "up") for role, names in roles.items() for name in names.split())
 
@@ -175,7 +175,7 @@ def zones(boxes):
 
 
 def monitor(boxes):
-    """tests/cluster/prometheus.t gives the alert rules to Prometheus."""
+    """The alert rules are tested separately, by tests/cluster/prometheus.t."""
     procedure, web1 = PAGE["Monitor"], boxes[0]
     web1.check("apt install curl")
     for box in boxes:
@@ -254,7 +254,10 @@ def purge(box, answer):
 
 
 def from_source(site, voter):
-    """The machine has no compiler, so it gets the programs with the sources, and make takes them as they are."""
+    """
+    The container has no compiler, so the test copies built programs into the source tree and tells make not
+    to rebuild.
+    """
     procedure, box = PAGE["Uninstall"], site.machine("source", installed=False)
     shutil.copytree(t.REPOSITORY, box.path("/root"), dirs_exist_ok=True,
                     ignore=shutil.ignore_patterns("build", ".git", "tests"))
@@ -410,7 +413,7 @@ def take_snapshot(site, box):
 
 
 def revert(box):
-    """Writes older contents into the same files, as the return to a snapshot of the disk would."""
+    """Writes the older contents into the same files, as reverting the disk to a snapshot would."""
     box.check("""systemctl stop lockfsd
         for file in {0}/*; do [ -e snapshot/$(basename $file) ] || rm -r $file; done
         cp -a snapshot/. {0}; systemctl start lockfsd || true""".format(DATA))
@@ -552,7 +555,7 @@ def all_nodes_lost():
     site.grants(unsure)
 
 
-# ---- the page
+# ---- coverage of the page
 
 def source_of(name):
     return t.cat(t.REPOSITORY + "/tests/system/" + name)
@@ -560,8 +563,8 @@ def source_of(name):
 
 def whole_page():
     for title, procedure in PAGE.items():
-        if title in PLAYED_ELSEWHERE:
-            t.ok('"%s"' % title in source_of(PLAYED_ELSEWHERE[title]), "%s plays '%s'" % (PLAYED_ELSEWHERE[title], title))
+        if title in TESTED_ELSEWHERE:
+            t.ok('"%s"' % title in source_of(TESTED_ELSEWHERE[title]), "%s tests '%s'" % (TESTED_ELSEWHERE[title], title))
         elif title != ONLY_A_HEADING or procedure.quotations:
             procedure.check_complete()
 

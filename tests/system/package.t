@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The package on clean machines: README's commands, a boot, a line in fstab, removal and purge."""
+"""Tests the Debian package in clean containers with systemd: README's commands, reboots, fstab, removal and purge."""
 
 import re
 
@@ -8,7 +8,7 @@ from system_test import t
 
 
 def readme():
-    """The commands of the block that installs the package, without their comments."""
+    """Returns the commands of README's section "Install", without their comments."""
     return [line.partition("#")[0].strip() for line in s.example("Install", "README.md").splitlines()]
 
 
@@ -18,7 +18,7 @@ def refuses(box, when, mount="/locks"):
 
 
 def three_nodes(boxes):
-    _, install, init, invite, join, doctor = readme()
+    _, install, init, add_member, join, doctor = readme()
     first, second, third = boxes
     for box in boxes:
         t.ok("lockfs init" in box.check(install), "the installation says what to do next")
@@ -26,7 +26,7 @@ def three_nodes(boxes):
     first.check(init)
     first.check("flock -n /locks/first.lock true")
     first.run("mkdir /locks/job; systemd-run -u holder lockfs run /locks/job -- sleep infinity")
-    printed = first.check(invite)
+    printed = first.check(add_member)
     t.note(printed)
     join_token = re.search(r"lockfs join (\S+)", printed)[1]
     join = join.replace("JOIN_TOKEN", join_token)

@@ -1,4 +1,4 @@
-"""Types the commands of docs/operations.md into containers, and keeps track of those that no test has typed."""
+"""Runs the commands of docs/operations.md in containers, and tracks which of them no test has run."""
 
 import re
 import shlex
@@ -6,7 +6,7 @@ import shlex
 from system_test import t
 
 PAGE = "docs/operations.md"
-# The answer waits for the question, because apt discards what was typed earlier.
+# Runs a command on a terminal. The answer is typed only after the prompt, because apt discards earlier input.
 ON_TERMINAL = """: >screen
     { until grep -qF -e '? [y' -e 'Script done' screen; do sleep 0.1; done; echo %s; } |
         DEBIAN_FRONTEND=teletype timeout 200 script -qefc %s screen"""
@@ -40,8 +40,11 @@ class Procedure:
         return found.pop()
 
     def type(self, box, start, values=None, answer=None):
-        """One test point: the command succeeds. `values` replaces placeholders such as JOIN_TOKEN. With an
-        `answer`, the command runs on a terminal where that is typed. Returns the output."""
+        """
+        Runs the section's command that begins with `start`, checks that it succeeds, and returns its output.
+        `values` replaces placeholders such as JOIN_TOKEN. With `answer`, the command runs on a terminal and
+        its prompt gets that answer.
+        """
         command = printed = self.quote(start)
         for placeholder, value in (values or {}).items():
             command = command.replace(placeholder, value)
@@ -50,12 +53,15 @@ class Procedure:
         return box.check(command, "%s: %s" % (self.title, printed))
 
     def check_complete(self):
-        """A quotation of a single word is a name or a path. Any other is a command, an option or a message."""
+        """
+        Checks that the test has used every quotation of the section, except single words, which are names or
+        paths.
+        """
         missed = sorted(text for text in self.quotations - self.used if " " in text)
-        t.ok(self.used, "the section '%s' was played" % self.title)
+        t.ok(self.used, "the section '%s' was tested" % self.title)
         t.same(missed, [], "no command of '%s' was left out" % self.title)
 
 
 def join_token(output):
-    """The `values` for a command that needs the join token in this output of `lockfs member`."""
+    """Extracts the join token from the output of `lockfs member`, as the `values` for Procedure.type()."""
     return {"JOIN_TOKEN": re.search(r"lockfs join (?:--force )?(\S+)", output)[1]}

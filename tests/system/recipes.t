@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The "Other layouts" of docs/operations.md, as they are printed there."""
+"""Runs the recipes under "Other layouts" in docs/operations.md, exactly as printed, in containers with systemd."""
 
 import re
 
@@ -25,7 +25,10 @@ class Site:
         return box
 
     def follow(self, title, **boxes):
-        """Types each line on the machine of its prompt. What --print-only prints is the join token."""
+        """
+        Runs each command of a recipe on the machine that its prompt names. The output of --print-only
+        replaces JOIN_TOKEN.
+        """
         for name, line in re.findall(r"^(\w+)# ((?:.*\\\n)*.*)$", s.example(title, PAGE), re.M):
             said = boxes[name].check(line.replace("JOIN_TOKEN", self.join_token or ""), line)
             if "--print-only" in line:

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""`make rpm` builds a package, which guards /locks, is upgraded under a held lock, and leaves only the data.
+"""Tests the package of `make rpm` in a container with systemd. It must guard /locks, keep a held lock through an
+upgrade, and leave the data when it is removed.
 
 Debian's rpm builds and installs it, so its dependencies are not checked.
 """
@@ -12,11 +13,11 @@ import system_test as s
 from system_test import c, t
 
 LIBRARIES = "rpm libfuse3-3 libisal2 libjson-c5 libmicrohttpd12 libncursesw6 libssl3 libuv1"
-# What rpmlint may find.
+# The findings of rpmlint that are accepted.
 EXPECTED = [
-    # The project has no address and no licence, CHANGELOG.md is the changelog, and lockfs.h needs no library.
+    # The project has no URL and no licence, CHANGELOG.md is the changelog, and lockfs.h needs no library.
     "no-url-tag", "invalid-url", "invalid-license", "no-changelogname-tag", "devel-file-in-non-devel-package",
-    # The macros of an RPM distribution see to these, and Debian's rpm has none.
+    # The macros of an RPM-based distribution take care of these, but Debian's rpm lacks them.
     "no-group-tag", "no-signature", "no-packager-tag", "no-buildroot-tag", "unstripped-binary-or-object",
     "manpage-not-compressed", "no-manual-page-for-binary",
     # Both programs share their completions, and the dots in mount.fuse.lockfs.8 mislead rpmlint.
@@ -24,7 +25,7 @@ EXPECTED = [
     # The check for old data only prints an mv command, for the operator to run.
     "dangerous-command-in-%pre",
 ]
-SERVER = "awk '/^pid / { print $2 }' /locks/.lockfs/status"
+WORKER = "awk '/^pid / { print $2 }' /locks/.lockfs/status"
 
 
 def build():
@@ -52,10 +53,10 @@ def test():
     box.soon("! flock -n /locks/job true", "a job holds its lock")
 
     held = "systemctl is-active holder; ! flock -n /locks/job true && flock -n /locks/free true"
-    before = box.output(SERVER)
+    before = box.output(WORKER)
     box.check("rpm --reinstall --nodeps lockfs.rpm")
-    box.soon("readlink /proc/$(%s)/exe | grep -x /usr/sbin/lockfsd" % SERVER, "an upgrade runs the new program")
-    t.ok(box.output(SERVER) != before, "another worker has taken over")
+    box.soon("readlink /proc/$(%s)/exe | grep -x /usr/sbin/lockfsd" % WORKER, "an upgrade runs the new program")
+    t.ok(box.output(WORKER) != before, "another worker has taken over")
     box.check("grep mine /etc/lockfs/lockfsd.conf; " + held, "an upgrade keeps the lock and the options")
     said = box.check("echo no-such-option >/etc/lockfs/conf.d/bad.conf; rpm --reinstall --nodeps lockfs.rpm; " + held,
                      "an upgrade that cannot take over keeps the lock")

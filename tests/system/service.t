@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""Under systemd, a holder and a waiter survive restarts, reloads, crashes and a package upgrade. Fencing also
-reaches the processes of other users and units.
+"""Tests lockfsd.service in containers with systemd.
+
+A holder and a waiter must survive restarts, reloads, crashes and a package upgrade. Fencing must reach the
+processes of other users and units, despite the unit's sandbox.
 """
 
 import json
@@ -8,11 +10,11 @@ import json
 import system_test as s
 from system_test import t
 
-SERVER = "$(cat /var/lib/lockfs/lock | xargs)"
+WORKER = "$(cat /var/lib/lockfs/lock | xargs)"
 SUPERVISOR = "$(systemctl show --value -p MainPID lockfsd)"
-SIGNAL = "kill -%%s %s %s" % (SUPERVISOR, SERVER)
+SIGNAL = "kill -%%s %s %s" % (SUPERVISOR, WORKER)
 CONF = "/etc/lockfs/lockfsd.conf"
-# A package whose daemon is the program $1, with the version $2.
+# A shell function that builds new.deb, with the program $1 as its daemon and with the version $2.
 REPACK = """repack() {
     rm -rf new; dpkg-deb -R build/*.deb new; cp "$1" new/usr/sbin/lockfsd
     sed -i "s/^Version:.*/Version: $2/" new/DEBIAN/control; dpkg-deb -Znone -b new new.deb
@@ -40,10 +42,10 @@ def state(box):
 
 
 def survives(box, before, script, name=None):
-    """The script leads to another worker, and to no other change."""
-    server = box.output("echo " + SERVER)
+    """Checks that the script replaces the worker, and leaves the holder and the waiter unchanged."""
+    worker = box.output("echo " + WORKER)
     box.check(script, name)
-    box.soon("systemctl is-active lockfsd; [ %s != %s ]; [ $(pgrep -c lockfsd) = 3 ]" % (SERVER, server),
+    box.soon("systemctl is-active lockfsd; [ %s != %s ]; [ $(pgrep -c lockfsd) = 3 ]" % (WORKER, worker),
              "another worker runs")
     t.same(state(box), before, "the holder and the waiter are the same")
 
@@ -53,7 +55,7 @@ def restarts(box):
     box.run("""systemd-run -u reader python3 -c 'import os, signal; os.open("/locks", os.O_DIRECTORY); signal.pause()'""")
     box.soon("pgrep lockfs-block", "an open directory keeps the flock blocker running")
     for script in ("systemctl restart lockfsd", "systemctl try-restart lockfsd", "systemctl reload lockfsd",
-                   "kill -9 " + SERVER, "kill -9 " + SUPERVISOR, "kill -9 %s %s" % (SUPERVISOR, SERVER),
+                   "kill -9 " + WORKER, "kill -9 " + SUPERVISOR, "kill -9 %s %s" % (SUPERVISOR, WORKER),
                    "systemctl daemon-reexec; systemctl restart lockfsd"):
         survives(box, before, script)
     box.check("systemctl stop reader; " + NO_LEFTOVERS, "systemd reports no left-over process at a restart or crash")
@@ -74,7 +76,7 @@ def restarts(box):
     t.same(("has not taken over" in said, state(box)), (True, before),
            "an upgrade that cannot take over says so, and ends no lock")
     survives(box, before, REPACK + "repack good 9; dpkg -i new.deb", "an upgrade of the package succeeds")
-    box.check("for pid in %s %s; do [ /proc/$pid/exe -ef /usr/sbin/lockfsd ]; done" % (SUPERVISOR, SERVER),
+    box.check("for pid in %s %s; do [ /proc/$pid/exe -ef /usr/sbin/lockfsd ]; done" % (SUPERVISOR, WORKER),
               "both processes run the new program")
     box.run("systemctl stop holder")
     box.soon("test -e granted", "the waiter gets the lock after all restarts and upgrades")
@@ -114,7 +116,7 @@ def start_job(box, name, starter=IN_UNIT):
 
 
 def fencing(voter, box):
-    """The only voter is never in doubt, so the jobs run on a learner."""
+    """A single voter cannot lose contact with its cluster, so the holders run on a learner."""
     box.check("apt install ./build/*.deb; echo drain-timeout 1s >>%s; lockfs join %s"
               % (CONF, voter.output("lockfs member add --learner --print-only")), "a learner joins")
     box.check("lockfs doctor | grep -E 'fence +ok +fencing is on'", "the doctor says that fencing works under the unit")
@@ -159,7 +161,7 @@ def fencing(voter, box):
 
 
 def confinement(box):
-    """What needs a privilege, apart from fencing."""
+    """Tests that the unit's sandbox allows the features that need privileges. fencing() covers fencing."""
     exposure = box.output("systemd-analyze security lockfsd | grep -Po 'Overall exposure.*: \\K[0-9.]+'")
     t.ok("exposure at %s out of" % exposure in t.cat(t.REPOSITORY + "/SECURITY.md"), "SECURITY.md has the exposure " + exposure)
     box.check("lockfs doctor | grep 'it refuses flock of a directory'", "the flock blocker works in the confined unit")
@@ -187,7 +189,7 @@ def outside_unit(box):
         if not option:
             t.same(advice_on_unit(box, "setpriv --reuid nobody "), advice, "an ordinary user gets the same advice")
         box.check("".join(advice), "the commands that the doctor advises succeed")
-        box.check("systemctl is-active lockfsd; grep lockfsd.service /proc/%s/cgroup" % SERVER, "the daemon is back in its unit")
+        box.check("systemctl is-active lockfsd; grep lockfsd.service /proc/%s/cgroup" % WORKER, "the daemon is back in its unit")
         t.same(advice_on_unit(box), [], "the doctor accepts a daemon in its unit")
     box.check("systemctl stop lockfsd; rm /etc/lockfs/conf.d/more.conf; systemctl start lockfsd")
 

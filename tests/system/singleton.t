@@ -1,10 +1,13 @@
 #!/usr/bin/python3 -B
-"""The recipe of docs/recipes.md for a service with standbys, as it is printed there, on three machines with systemd."""
+"""Runs the recipe "A service with standbys" of docs/recipes.md, exactly as printed, in three containers with
+systemd.
+"""
 
 import system_test as s
 from system_test import t
 
-# It notes each start and SIGHUP. Its arguments say what else it does. While /tmp/sick exists, it is unhealthy.
+# A service that logs each start and SIGHUP in /tmp/notes. With the argument "forks" or "notifies" it acts as
+# Type=forking or Type=notify. It is unhealthy while /tmp/unhealthy exists.
 SERVICE = r"""#!/usr/bin/python3
 import os, signal, socket, sys, time
 def note(word):
@@ -27,7 +30,7 @@ if "notifies" in sys.argv:
     signal.signal(signal.SIGTERM, lambda *_: (time.sleep(1), print("has stopped in peace"), sys.exit()))
     notify("READY=1\nMAINPID=%d" % os.getpid())
 while True:
-    if "notifies" in sys.argv and not os.path.exists("/tmp/sick"):
+    if "notifies" in sys.argv and not os.path.exists("/tmp/unhealthy"):
         notify("WATCHDOG=1")
     time.sleep(0.3)
 """
@@ -49,11 +52,11 @@ def stands_by(box, holder, name):
 
 def stops_cleanly(box, name):
     box.check("systemctl stop myservice; systemctl show -p ActiveState myservice | grep =inactive; "
-              "rm -f /tmp/notes /tmp/sick; ! pgrep -x 'myservice|lockfs|lockfs-keeper'", name)
+              "rm -f /tmp/notes /tmp/unhealthy; ! pgrep -x 'myservice|lockfs|lockfs-keeper'", name)
 
 
 def install(boxes, unit, argument="", options="", more=""):
-    """The unit as its creator has written it, and the recipe."""
+    """Installs an ordinary unit for the service, and the recipe as a drop-in."""
     recipe = RECIPE.replace("myservice", "myservice " + argument).replace("--standby", "--standby " + options)
     for box in boxes:
         box.check("""cd /etc/systemd/system; mkdir -p myservice.service.d
@@ -145,14 +148,14 @@ def notify(a, b):
     a.check("systemctl start myservice; grep start /tmp/notes", "the start of the holder waits until the service is ready")
     start(a, b)
     b.check("sleep 7; systemctl show -p NRestarts myservice | grep =0", "the watchdog spares a standby")
-    a.check("touch /tmp/sick")
+    a.check("touch /tmp/unhealthy")
     is_active(b, "a standby takes over when the watchdog has ended the service")
     t.same(show(b, "NRestarts"), "0", "the watchdog spares a service that is starting")
     stands_by(a, b, "the machine whose watchdog has fired stands by")
     stops_cleanly(a, "the stop of a standby of Type=notify is clean")
-    b.check("touch /tmp/sick")
-    b.soon("journalctl -u myservice | grep 'Watchdog timeout'", "the watchdog works after a live restart")
-    b.check("rm /tmp/sick /tmp/notes")
+    b.check("touch /tmp/unhealthy")
+    b.soon("journalctl -u myservice | grep 'Watchdog timeout'", "the watchdog works after a standby has taken over")
+    b.check("rm /tmp/unhealthy /tmp/notes")
     is_active(b, "the only machine starts the service again")
     stops_cleanly(b, "the stop of a holder of Type=notify is clean")
     b.soon("journalctl -u myservice | grep 'in peace'", "a service that names itself the main process has time to stop")
@@ -166,16 +169,16 @@ def forking(a, b):
     reloads(a, b)
     stops_cleanly(a, "the stop of a forking service is clean")
     is_active(b, "a standby takes a forking service over")
-    stops_cleanly(b, "the stop of a forking service is clean after a live restart")
+    stops_cleanly(b, "the stop of a forking service is clean after a standby has taken over")
 
 
 def unhealthy(a, b, c):
-    install((a, b, c), "Type=exec", options="--check 'test ! -e /tmp/sick' --check-every 1s --start-up 0")
+    install((a, b, c), "Type=exec", options="--check 'test ! -e /tmp/unhealthy' --check-every 1s --start-up 0")
     start(a, b, c)
-    a.check("touch /tmp/sick")
+    a.check("touch /tmp/unhealthy")
     is_active(b, "a standby takes over from an unhealthy service")
     stands_by(a, b, "the unhealthy machine stands by")
-    a.check("journalctl -u myservice >log; grep 'check failed 3 times' log; grep status=79 log", "the journal tells of the sickness")
+    a.check("journalctl -u myservice >log; grep 'check failed 3 times' log; grep status=79 log", "the journal reports the failed checks")
     stops_cleanly(b, "the stop of a checked service is clean")
     is_active(c, "the unhealthy machine has gone to the end of the queue")
     stops_cleanly(a, "the stop of a standby with --check is clean")
@@ -183,7 +186,7 @@ def unhealthy(a, b, c):
 
 
 def in_order(a):
-    """Two services, of which the front needs the back. Each takes longer to stop than the daemon would wait."""
+    """The service `front` is ordered after `back`. Each takes longer to stop than the daemon's drain timeout."""
     a.run("""cat >/usr/local/bin/slow <<'END'
 #!/bin/sh
 trap 'sleep $2; flock -n /locks/probe echo $1 >>/tmp/stopped; exit 0' TERM

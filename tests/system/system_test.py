@@ -1,6 +1,8 @@
-"""
-Containers with a clean Debian and systemd as their first process, on the machines of cluster_test.py.
-Debian is downloaded once, into build/system. What a container changes goes with the test.
+"""Shared code of the system tests: containers that boot a clean Debian with systemd, on the machines of
+cluster_test.py.
+
+Debian is downloaded once, into build/system. A container's changes go into an overlay, which is discarded
+after the test.
 """
 
 import glob
@@ -18,7 +20,7 @@ from cluster_test import t  # noqa: E402
 from documents import example  # noqa: E402, F401
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin", "DEBIAN_FRONTEND": "noninteractive"}
-# systemd makes its control groups below $2. Only this machine sees the mounts.
+# Boots the root directory $1, with its control groups below $2. The mounts are private to this container.
 BOOT = """
     mount -t cgroup2 cgroup2 /sys/fs/cgroup && mount -t tmpfs tmpfs /run &&
     echo 0 >"/sys/fs/cgroup/$2/cgroup.procs" &&
@@ -42,7 +44,7 @@ def package():
 
 
 def later_package(number, edit="true"):
-    """A copy of the package with a version that grows with `number`. The script `edit` may change its files."""
+    """Returns a copy of the package with `number` appended to its version. The script `edit` may change its files."""
     tree = "%s/later%d" % (t.base(), number)
     must("dpkg-deb", "--raw-extract", package(), tree)
     must("sh", "-ec", "sed -i '/^Version:/s/$/.%d/' DEBIAN/control; %s" % (number, edit), cwd=tree)
@@ -51,10 +53,10 @@ def later_package(number, edit="true"):
 
 
 def debian(suite, packages, name=None):
-    """The root directory of that release, with the least that it can have and these packages."""
+    """Returns the root directory of a minimal installation of this Debian release, with these additional packages."""
     root = "%s/build/system/%s" % (t.REPOSITORY, name or suite)
     if not os.path.exists(root):
-        # debootstrap fails on what an interrupted run has left.
+        # Use a new directory, because debootstrap fails on the remains of an interrupted run.
         os.makedirs(os.path.dirname(root), exist_ok=True)
         new = tempfile.mkdtemp(prefix=root + ".")
         os.chmod(new, 0o755)
@@ -110,11 +112,11 @@ class Container:
             os.rmdir(directory)
 
     def path(self, path):
-        """Where the test finds a file of the running container."""
+        """Translates a path in the running container into one that the test can open."""
         return "/proc/%d/root%s" % (self.systemd, path)
 
     def run(self, script):
-        # In a session of its own: the MainPID of a unit that does not run is 0, and `kill 0` would end the test.
+        # Use a new session. The MainPID of a stopped unit is 0, and `kill 0` would otherwise kill the test.
         return t.run(["setsid", "--wait", "nsenter", "--all", "--target", str(self.systemd), "bash", "-ec",
                       "cd /root; PATH=/usr/local/sbin:/usr/local/bin:$PATH\n" + script],
                      300, stderr=subprocess.STDOUT, env=ENVIRONMENT)
@@ -123,7 +125,7 @@ class Container:
         return self.run(script).stdout.strip()
 
     def check(self, script, name=None):
-        """One test point: the script succeeds. Returns what it printed."""
+        """Checks that the script succeeds, and returns its output."""
         result = self.run(script)
         if not t.same(result.returncode, 0, "%s: %s" % (self.node.name, name or script.strip())):
             t.note(result.stdout + self.output("journalctl -n 30"))
@@ -139,8 +141,10 @@ def image_with_systemd():
 
 
 def image_with_package(*more):
-    """The package is in /root/build. Containers reach only each other, so the cache of apt has what
-    the package depends on, and these packages."""
+    """
+    Returns a root directory with the lockfs package in /root/build. Containers cannot reach a mirror, so its
+    dependencies and the packages in `more` are downloaded into apt's cache.
+    """
     image = image_with_systemd()
     shutil.rmtree(image + "/root/build", ignore_errors=True)
     os.mkdir(image + "/root/build")
@@ -162,7 +166,7 @@ def named_container(node, image, name):
 
 
 def archive(architecture, folder):
-    """Unpacks the archive of `make release` into a folder, and returns that."""
+    """Unpacks the newest archive of `make release` into `folder`, and returns `folder`."""
     os.makedirs(folder, exist_ok=True)
     newest = max(glob.glob("%s/build/lockfs-*-linux-%s.tar.gz" % (t.REPOSITORY, architecture)), key=os.path.getmtime)
     must("tar", "-xf", newest, "-C", folder, "--strip-components=1")
@@ -170,7 +174,7 @@ def archive(architecture, folder):
 
 
 def unpack(suite, architecture, root, *packages):
-    """Unpacks packages of any Debian below `root`, without those that they depend on."""
+    """Unpacks packages of this Debian release and architecture into `root`, without their dependencies."""
     apt = [t.REPOSITORY + "/packaging/release/apt", suite, architecture]
     os.makedirs(root)
     must(*apt, "update")

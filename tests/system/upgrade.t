@@ -31,12 +31,12 @@ def package_of(revision):
 
 
 def state(box):
-    """The tokens and lockfiles of the cluster, and the processes that hold them on this machine."""
+    """Returns the tokens and lockfiles of the cluster, and the state of the units that hold them on this machine."""
     return box.output("%s; systemctl show -p MainPID -p SubState %s" % (HOLDERS, UNITS))
 
 
 def refusal(box):
-    """The package stops at old data. Returns the commands that it prints."""
+    """Checks that the package refuses to install over old data. Returns the commands that it suggests."""
     installed = "dpkg-query -W lockfs; cksum /usr/sbin/lockfsd; cat /var/lib/lockfs/lock"
     before = box.output(installed)
     box.check("if apt install ./build/*.deb >steps 2>&1; then false; fi; grep 'nothing has changed' steps",
@@ -75,7 +75,7 @@ def by_backup(boxes, old):
 def test():
     revision = revisions.last_release()
     if not revision:
-        t.skip("an archive has no history")
+        t.skip("the last release cannot be built without the git history")
     old = package_of(revision)
     machines = s.containers(5)
     boxes = machines[:3]
@@ -89,7 +89,7 @@ def test():
         box.check("apt install ./old.deb")
     join_token = first.output("lockfs init >/dev/null 2>&1; lockfs member add --uses 2 --print-only")
     for box in others:
-        box.check("lockfs join " + join_token, "the release joins")
+        box.check("lockfs join " + join_token, "a node of the last release joins")
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
     for box in boxes:
         box.check(START % t.zone_at_noon(), "programs take locks of each kind")
