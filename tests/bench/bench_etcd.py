@@ -26,8 +26,8 @@ def is_installed():
 
 
 class Etcd:
-    """A learner of etcd grants no locks. What takes the place of a learner of lockfs is therefore a
-    fourth host, whose etcdctl connects to the leader."""
+    """Three etcd members and a client host. etcd's learners do not grant locks, so the counterpart of a lockfs learner
+    is a fourth host on which etcdctl connects to the leader."""
 
     def __init__(self, name, loopback=False, prefix=lambda number: ()):
         self.network = None if loopback else make_network(CLIENT_HOST)
@@ -82,7 +82,7 @@ class Etcd:
             raise RuntimeError("etcd does not move its leader")
 
     def leader(self):
-        """The number of the member that all members take for the leader, or None."""
+        """Returns the number of the leader if all members agree on it, and otherwise None."""
         answer = self.ask("endpoint", "status", "--write-out", "json")
         if answer is None:
             return None
@@ -107,7 +107,7 @@ class Etcd:
         return False
 
     def kill_leader(self):
-        """Returns the milliseconds until a follower on loopback grants a lock again. Then the member is restarted."""
+        """Kills the leader, and later restarts it. Returns the milliseconds until a follower grants a lock again."""
         lease, leader = self.ask("lease", "grant", "600", "--write-out", "json"), self.leader()
         if not lease or not leader:
             raise RuntimeError("etcd has lost its leader too early")

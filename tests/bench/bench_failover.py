@@ -12,12 +12,12 @@ from bench_lib import KILLS, progress, SMOKE, trouble, wait_until
 from bench_nodes import NODES
 
 IOC_TOKEN = 2 << 30 | 8 << 16 | ord("L") << 8 | 1  # lockfs.h
-# Of the cluster whose nodes are killed.
+# The settings of the cluster whose nodes are killed.
 TTL_S = 2 if SMOKE else 10
 OPTIONS = ("--ttl", "2", "--election-ms", "200", "--heartbeat-ms", "40") if SMOKE else ()
 SETTLE_S = 0.1
-GAP_S = 0.05  # between two grants, that no undisturbed cycle takes
-AFTER = 20    # grants that are waited for
+GAP_S = 0.05  # a longer gap between two grants counts as a stall
+AFTER = 20    # how many grants to wait for, before and after a kill
 
 
 def open_file(cluster, number, name):
@@ -25,7 +25,7 @@ def open_file(cluster, number, name):
 
 
 class Waiter(threading.Thread):
-    """Waits for a flock, and notes when it has it. It holds it until close()."""
+    """A thread that waits for a flock, records the time of the grant, and holds the lock until close()."""
 
     def __init__(self, cluster, number, name):
         super().__init__(daemon=True)
@@ -67,7 +67,7 @@ class Worker(threading.Thread):
         return [grant for grant in list(self.grants) if grant > when]
 
     def end_of_gap(self, killed):
-        """When the grants went on after the longest gap since then."""
+        """Returns when the longest stall since the time `killed` ended, or `killed` if there was no stall."""
         times = [killed - SETTLE_S, *self.grants_since(killed - SETTLE_S)]
         gaps = [(after - before, after) for before, after in zip(times, times[1:])]
         length, end = max(gaps)
@@ -83,7 +83,7 @@ def is_held(fd):
 
 
 def kill_leader(cluster):
-    """Milliseconds, for a client on each of the surviving nodes."""
+    """Kills and restarts the leader. Returns how many milliseconds a client on each of the other nodes stalled."""
     leader, others = cluster.leader(), cluster.followers()
     held = [open_file(cluster, number, "held-%d" % number) for number in others]
     for fd in held:
@@ -107,15 +107,15 @@ def kill_leader(cluster):
 
 
 def kill_node(cluster, victim):
-    """Seconds, from the death of a holder's node to the grant for who waits elsewhere."""
+    """Kills and restarts a holder's node. Returns the seconds until a waiter on another node got the lock."""
     other = random.choice([number for number in NODES if number != victim])
     held = open_file(cluster, victim, "node-killed")
     fcntl.flock(held, fcntl.LOCK_EX)
     waiter = Waiter(cluster, other, "node-killed")
-    # The node renews its session at times of its own.
+    # Kill the node at a random point between two renewals of its session.
     time.sleep(SETTLE_S + random.random() * TTL_S / 3)
     if waiter.granted:
-        trouble("two hold one lock")
+        trouble("two processes hold the same lock")
     killed = time.monotonic()
     cluster.kill(victim)
     if not wait_until(lambda: waiter.granted, 4 * TTL_S):
@@ -123,13 +123,13 @@ def kill_node(cluster, victim):
         return None
     waiter.close()
     with contextlib.suppress(OSError):
-        os.close(held)  # says that its mount is dead
+        os.close(held)  # fails, because the mount is dead
     cluster.start([victim])
     return waiter.granted - killed
 
 
 def measure(cluster):
-    """{what: [samples]}"""
+    """Runs each kind of kill repeatedly, and returns a list of samples for each."""
     found = {"leader": [], "follower's node": [], "leader's node": []}
     for i in range(KILLS):
         progress("kill -9 of the leader, %d of %d" % (i + 1, KILLS))

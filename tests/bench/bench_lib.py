@@ -1,9 +1,9 @@
 """Shared code of the benchmarks: starting servers and clients, repeating measurements, and printing tables and
 targets.
 
-Servers are started anew, with data in a directory of their own below BENCH_DIR (/var/tmp), which
-must be on a disk. What is compared is measured in turns, several times, and a ratio is the median
-of the ratios of the turns: another load on the machine then falls on both sides.
+The benchmarks need root. Each run starts fresh servers, with their data below BENCH_DIR (/var/tmp), which must be on a
+disk. The alternatives are measured alternately, in several rounds called turns. A reported ratio is the median of the
+turns' ratios, so that other load on the machine affects both sides equally.
 
 Environment: SECONDS (of each measurement, all turns together; 1.5), TURNS (5), BENCH_DIR, LOCKFSD
 (the daemon) and BUILD (where the programs of tests/bench are built), both as `make bench` sets them. An argument
@@ -40,7 +40,7 @@ KILLS = 2 if SMOKE else 20
 MODES = {
     "flock-kept": "flock, file kept open",
     "flock-open": "open, flock, close",
-    # Opening with O_CREAT locks the directory: in one directory, one client at a time gets through.
+    # The kernel locks the directory during an open with O_CREAT, which serializes clients that share one.
     "flock-dirs": "the same, own directories",
     "excl": "O_EXCL create, close",
 }
@@ -64,7 +64,7 @@ def progress(text):
 
 @contextlib.contextmanager
 def attempting(part):
-    """A part that fails does not keep the others from being measured."""
+    """Runs one part of a benchmark. If it fails, the error is reported and the other parts still run."""
     progress(part)
     began = time.monotonic()
     try:
@@ -97,7 +97,7 @@ def wait_until(condition, timeout_s):
 
 
 def run(argv, timeout_s=600):
-    """The pairs name=value that a program printed; None where it failed."""
+    """Runs a program, and returns the name=value pairs that it printed as a dictionary, or None if it failed."""
     result = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
                             stderr=subprocess.PIPE, text=True, timeout=timeout_s, check=False)
     if result.returncode != 0:
@@ -112,25 +112,25 @@ def run(argv, timeout_s=600):
 
 
 def clients(where, mode, count=1, seconds=SECONDS / TURNS, cycles=0, threads=False):
-    """Where: a directory, or several that show the same."""
+    """Runs bench_clients. `where` is a directory, or a list of paths to the same directory on several mounts."""
     where = [where] if isinstance(where, str) else where
     return run([program("bench_clients"), *(["--threads"] if threads else []), mode, str(count),
                 str(seconds), str(cycles), *where])
 
 
 class Server:
-    """A filesystem daemon in the foreground, and what it used."""
+    """Runs a FUSE daemon, lockfsd or noop_fuse, in the foreground, and measures its use of resources."""
 
     def __init__(self, argv, mount, wrapper=()):
         try:
             os.mkdir(mount)
         except FileExistsError:
-            pass  # it may be a dead mount, which is no directory to makedirs()
+            pass  # makedirs(exist_ok=True) would fail on a dead mount
         self.mount = mount
         self.log = tempfile.TemporaryFile(dir=base())
         self.wrapped = bool(wrapper)
-        # A session of its own, as a service has. The kernel shares the processors by sessions, so
-        # servers inside and outside that of the clients cannot be compared.
+        # Give each daemon its own session, like a service. The kernel divides CPU time among sessions, so sharing the
+        # clients' session would distort comparisons.
         self.process = subprocess.Popen([*wrapper, *argv], stdin=subprocess.DEVNULL,
                                         stdout=self.log, stderr=self.log,
                                         preexec_fn=end_with_parent, start_new_session=True)
@@ -150,7 +150,7 @@ class Server:
             device = os.stat(self.mount).st_dev
         except OSError:
             return False
-        # A dead mount may be taken away between the two looks.
+        # Compare the devices, because a dead mount may have been removed between reading mountinfo and the stat.
         return devices[-1:] == ["%d:%d" % (os.major(device), os.minor(device))]
 
     def messages(self):
@@ -158,14 +158,14 @@ class Server:
         return self.log.read().decode(errors="replace").strip()
 
     def pid(self):
-        """Of the process that serves: a supervisor and strace are its parent."""
+        """Returns the PID of the process that serves requests. Under a supervisor or strace, that is the child."""
         pid = self.process.pid
         with open("/proc/%d/task/%d/children" % (pid, pid)) as file:
             children = file.read().split()
         return int(children[0]) if children else pid
 
     def pids(self):
-        """Of its process, its fencer and all their descendants."""
+        """Returns the PIDs of the daemon, its fencer and all their descendants."""
         found = [self.process.pid, *self.fencers()]
         for pid in found:
             with contextlib.suppress(OSError), open("/proc/%d/task/%d/children" % (pid, pid)) as file:
@@ -173,7 +173,7 @@ class Server:
         return list(dict.fromkeys(found))
 
     def fencers(self):
-        """A fencer need not be a descendant of its daemon, but it writes to the same log."""
+        """Finds the daemon's fencers by their log file, since they need not be its descendants."""
         found = []
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError), open("/proc/%s/cmdline" % pid, "rb") as file:
@@ -183,7 +183,7 @@ class Server:
         return found
 
     def cpu_ns(self):
-        """Of its first thread, and of all others."""
+        """Returns the CPU time of the main thread, and the total of all other threads."""
         first = others = 0
         for task in os.listdir("/proc/%d/task" % self.pid()):
             with open("/proc/%d/task/%s/schedstat" % (self.pid(), task)) as file:
@@ -195,7 +195,7 @@ class Server:
         return first, others
 
     def must_serve(self):
-        """Where a daemon is gone, clients would lock plain files."""
+        """Fails if the daemon is gone, since the clients would then have locked plain files."""
         if self.process.poll() is not None or not self.is_mounted():
             raise RuntimeError("a server ended early: " + self.messages())
 
@@ -215,9 +215,9 @@ class Server:
         return values
 
     def kill(self):
-        """As a machine that loses its power: the dead mount stays."""
+        """Kills the daemon, and leaves its dead mount behind."""
         servers.remove(self)
-        self.process.send_signal(signal.SIGSTOP)  # a supervisor would start another server
+        self.process.send_signal(signal.SIGSTOP)  # or the supervisor would start another worker
         os.kill(self.pid(), signal.SIGKILL)
         self.process.kill()
         self.process.wait()
@@ -232,7 +232,7 @@ class Server:
                 self.process.kill()
                 self.process.wait()
                 trouble("a server did not end when told to")
-        # What a sanitizer says under strace or valgrind is not about the daemon.
+        # Ignore the exit status under strace or valgrind, where sanitizers report spurious errors.
         if not self.wrapped and self.process.returncode != 0:
             trouble("a server ended with %d: %s" % (self.process.returncode, self.messages()))
         if self.is_mounted() or os.path.ismount(self.mount):
@@ -258,7 +258,7 @@ def fence_options(daemon=LOCKFSD):
 
 
 def lockfsd(name, *wrapper, **named):
-    """A daemon with a new data directory, which the guard would not make slower or faster."""
+    """Starts a daemon with a new data directory. It runs without the guard, which has no effect on speed."""
     data = "%s/%s.data" % (base(), name)
     os.makedirs(data)
     argv = [LOCKFSD, "-f", "--unguarded", "--drain-timeout", "1", "--data", data, *fence_options()]
@@ -268,7 +268,7 @@ def lockfsd(name, *wrapper, **named):
 
 
 def older_daemon(revision):
-    """The daemon of that commit, which is built now, or of a tree that is built already."""
+    """Returns the path of an older lockfsd. `revision` is a commit to build, or a tree that is already built."""
     if os.path.isdir(revision):
         if not os.path.exists(revision + DAEMON_IN_TREE):
             raise RuntimeError("there is no %s" % (revision + DAEMON_IN_TREE))
@@ -286,7 +286,7 @@ def noop_server(syncs=False):
 
 
 def start_redis(*prefix):
-    """Its process and socket; None where it is not installed."""
+    """Starts Redis, and returns its process and socket path, or (None, None) if it is not installed."""
     if not shutil.which("redis-server"):
         return None, None
     directory = tempfile.mkdtemp(dir=base())
@@ -315,7 +315,7 @@ def filesystem_of(path):
 # ---- collecting
 
 class Series:
-    """The values of the turns, by name."""
+    """Collects measurements. For each key, it keeps one dictionary of values per turn."""
 
     def __init__(self):
         self.turns = {}
@@ -342,7 +342,7 @@ def ratio(above, below):
 
 
 def spread(above, below):
-    """Where the middle half of the ratios of the turns lies, as text."""
+    """Returns the interquartile range of the turns' ratios, as text."""
     found = ratios(above, below)
     outer = len(found) // 4
     return "%s to %s" % (number(found[outer]), number(found[-1 - outer])) if found else ""
@@ -360,14 +360,14 @@ def measure_sync(series, when):
 
 
 class Trace:
-    """What strace has written about a daemon, from the last look on."""
+    """Reads the output of strace incrementally. lines() returns what was added since its last call."""
 
     def __init__(self, path):
         self.path = path
         self.offset = 0
 
     def lines(self):
-        # The release of the last cycle may still be in flight: until the file rests.
+        # The last cycle's release may still be in flight, so wait until the file stops growing.
         sizes = []
         looks = 3 if SMOKE else 20
         wait_until(lambda: sizes.append(os.path.getsize(self.path)) or
@@ -421,7 +421,7 @@ def verdict(value, target, at_most=True):
 
 
 class Verdicts:
-    """The targets, met or not."""
+    """Collects table rows that compare each result with its target."""
 
     def __init__(self):
         self.rows = []
@@ -440,16 +440,16 @@ def load():
 
 
 def processor_ticks():
-    """Since boot: all, and those in which a hypervisor ran something else (steal time)."""
+    """Returns the CPU ticks since boot: the total, and those that a hypervisor used for other work (steal time)."""
     with open("/proc/stat") as file:
         ticks = [int(word) for word in file.readline().split()[1:9]]
     return sum(ticks), ticks[-1]
 
 
-# ---- the course of a part
+# ---- running a benchmark
 
 def unmount_below(directory):
-    """Mounts of servers that were killed."""
+    """Removes the mounts that killed daemons have left behind."""
     with open("/proc/self/mountinfo") as file:
         mounts = [line.split()[4] for line in file]
     for mount in mounts:
@@ -463,7 +463,7 @@ def machine():
 
 
 def head(what):
-    """What was measured, and on what."""
+    """Prints a heading that describes the benchmark and the machine."""
     print("%s, %s; %.2g s for each measurement, in %d turns" % (what, machine(), SECONDS, TURNS))
     total, stolen = (now - then for now, then in zip(processor_ticks(), _first_ticks))
     if stolen * 100 > total:
@@ -472,8 +472,8 @@ def head(what):
 
 
 def main(measure, parts=()):
-    """Runs measure(), in a directory that goes with it. Returns an exit status. If there are
-    `parts`, measure() is given those that the arguments name, or all of them."""
+    """Runs measure() with a temporary directory, and returns the exit status. If the benchmark has `parts`, measure()
+    receives those named on the command line, by default all."""
     global _base, _first_ticks
     if sys.argv[1:] in (["--help"], ["-h"]):
         print(sys.modules["__main__"].__doc__.strip())

@@ -17,12 +17,12 @@ JOINING_MAX = 10  # learners that are started at a time
 
 
 def own_address():
-    """Of this process alone: a free port of 127.0.0.1 may be taken before a daemon has it."""
+    """Returns a loopback address unique to this process. On 127.0.0.1, another test could take a daemon's port."""
     return str(ipaddress.ip_address(0x7f800000 + os.getpid()))  # tests use the lower half
 
 
 def make_network(count):
-    """A slow network of so many new hosts."""
+    """Creates a slow network with `count` new hosts."""
     switch = slow_network.new_namespace()
     slow_network.make_bridge(switch)
     return slow_network.SlowNetwork(switch, [slow_network.new_namespace() for _ in range(count)])
@@ -43,11 +43,11 @@ def metrics_in(text):
 
 
 class Cluster:
-    """Servers by the number of their node; one that was killed is None. With a `network`, each node
-    runs on the host of its number there, and the network ends with the cluster. `prefix` gives
-    the words before a daemon's command, from the number of its node."""
+    """`servers` maps each node's number to its Server, or to None after a kill. With a `network`, each node runs on the
+    host with the same number, and stop() also stops the network. prefix(number) returns words to put before a daemon's
+    command line."""
 
-    port = 7100  # the highest that a node on loopback has
+    port = 7100  # the last port that was assigned
 
     def __init__(self, name, *options, daemon=LOCKFSD, voters=len(NODES), network=None, prefix=lambda number: ()):
         self.prefix = prefix
@@ -66,7 +66,7 @@ class Cluster:
             self.begin()
 
     def add_nodes(self, count):
-        """Gives so many new nodes their numbers and addresses, and returns the numbers."""
+        """Assigns numbers and addresses to `count` new nodes, and returns the numbers."""
         numbers = range(len(self.servers) + 1, len(self.servers) + 1 + count)
         for number in numbers:
             Cluster.port += 1
@@ -92,7 +92,7 @@ class Cluster:
             raise RuntimeError("not all nodes vote: " + self.messages())
 
     def add_learners(self, count):
-        """Returns their numbers when all of them answer reads."""
+        """Adds `count` learners, waits until all of them serve reads, and returns their numbers."""
         def answers(number):
             with contextlib.suppress(OSError):
                 return bool(os.listdir(self.mount(number)))
@@ -109,7 +109,7 @@ class Cluster:
         return numbers
 
     def begin_older_version(self, has_keys):
-        """bench_against also runs daemons that know no join tokens, and some that know no keys."""
+        """Starts a cluster of a version that predates join tokens, and perhaps keys. bench_against needs that."""
         self.options += ("--peers", ",".join("%d=%s" % pair for pair in self.addresses.items()))
         if has_keys:
             key = "%s/%s.key" % (base(), self.name)
@@ -118,7 +118,7 @@ class Cluster:
         self.start(self.voters, "--bootstrap")
 
     def launch(self, numbers, *options, timeout_s=60):
-        """Until they are mounted, whether there is a majority or not."""
+        """Starts these daemons, and waits until they are mounted. It does not wait for a quorum."""
         for number in numbers:
             data = "%s/%s-%d.data" % (base(), self.name, number)
             os.makedirs(data, exist_ok=True)
@@ -153,7 +153,7 @@ class Cluster:
         return pairs_of(self.path(number, ".lockfs", "status"))
 
     def is_whole(self):
-        """All know the same leader, are connected, and have applied what it had committed."""
+        """Whether all voters are connected, agree on the leader, and have applied all committed entries."""
         states = [self.status(number) for number in self.voters]
         metrics = [self.metrics(number) for number in self.voters]
         leaders = {state["leader"] for state in states}
@@ -189,7 +189,7 @@ class Cluster:
         return {number: self.metrics(number) for number in self.voters}
 
     def cpu_ns(self):
-        """Of the loops, and of all other threads, of the three daemons."""
+        """Returns the total CPU time of the daemons' event loops, and that of their other threads."""
         spent = [server.cpu_ns() for server in self.servers.values()]
         return sum(first for first, _ in spent), sum(others for _, others in spent)
 
@@ -201,8 +201,8 @@ class Cluster:
             server.must_serve()
 
     def measure(self, where, mode, count=1, **named):
-        """As clients(), on the mount of node `where` or on all of them (None), with the time of the
-        processors that all daemons used."""
+        """Runs clients() on the mount of node `where`, or on those of all voters if that is None. Adds the daemons' CPU
+        time and memory to the result."""
         before, resident = self.cpu_ns(), self.resident_kib()
         values = clients(self.mounts() if where is None else self.mount(where), mode, count,
                          **named)
@@ -220,7 +220,7 @@ class Cluster:
         self.servers[number] = None
 
     def stop(self):
-        """Learners end first, while there is a majority that takes their leave."""
+        """Stops all daemons. The learners stop first, while there is still a quorum to record that."""
         if self.network:
             self.network.set_round_trip(0)
         for server in reversed(self.servers.values()):
@@ -240,18 +240,18 @@ COUNTED = {
     "entries": "lockfs_log_entries_total",
     "requests": "lockfs_requests_total",
 }
-SETTLE_S = 0.1  # in which the release of the last cycle gets into the log everywhere
+SETTLE_S = 0.1  # the time for the last cycle's release to reach all logs
 
 
 class Counter:
-    """What a cluster counts from here to there, without what it counts when nothing happens."""
+    """Measures how much the nodes' counters grow during a call, minus their growth in an idle cluster."""
 
     def __init__(self, cluster):
         self.cluster = cluster
         idle = self.look(), time.sleep(0.2 if SMOKE else 2), self.look()
         begin, end = idle[0], idle[2]
         seconds = end["time"] - begin["time"]
-        # Looking is a number of requests, and takes place once between two looks.
+        # Reading the metrics causes FUSE requests itself. Each interval includes those of one reading.
         self.look_requests = {number: end[number]["requests"] - begin[number]["requests"]
                               for number in NODES}
         self.idle = {number: {name: (end[number][name] - begin[number][name]) / seconds
@@ -265,7 +265,7 @@ class Counter:
         return found
 
     def during(self, call):
-        """By node and name; and what `call` returned."""
+        """Runs call(). Returns the counts, indexed by node and name, and the result of the call."""
         begin = self.look()
         result = call()
         end = self.look()
@@ -299,7 +299,7 @@ KINDS = {
 
 
 def trace_calls(cluster, call):
-    """{node: {kind: (calls, seconds)}} while call() runs, by strace; and what that returned."""
+    """Traces the daemons while call() runs. Returns {node: {kind: (calls, seconds)}} and the result of the call."""
     tracers = []
     for number in NODES:
         path = "%s/calls-%d" % (base(), number)

@@ -60,13 +60,13 @@ def running(cluster):
 
 
 def move_away(cluster, place, round_trip_ms):
-    """The machine in that place is so far from the others, which are near each other."""
+    """Sets the round-trip time from the node at `place` to the others, and NEAR_MS among those."""
     cluster.network.set_round_trip(NEAR_MS)
     cluster.network.set_round_trip(round_trip_ms, cluster.at[place])
 
 
 class Counters:
-    """The metrics of a node, through a descriptor that stays open: opening takes a round trip."""
+    """Reads a node's metrics. The file is kept open, because opening it would take a round trip."""
 
     def __init__(self, cluster, node):
         self.file = open(cluster.path(node, ".lockfs", "metrics"), "rb", buffering=0)
@@ -106,7 +106,7 @@ def take(path):
 
 @contextlib.contextmanager
 def repeating(call, interval_s):
-    """Meanwhile a thread begins a call in each interval, unless the last one is in flight."""
+    """Repeats a call in a background thread every `interval_s`, or back to back if the call takes longer."""
     over = threading.Event()
 
     def repeat():

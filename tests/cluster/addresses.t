@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A cluster keeps working when the addresses of its nodes change."""
+"""A cluster keeps working when the addresses of its nodes change. The test moves machines to new addresses, edits their
+/etc/hosts, and makes their name server hang."""
 
 import os
 import socket
@@ -29,7 +30,7 @@ t.AGENT_CALLS.update(silent_name_server=silent_name_server, get_metrics=get_metr
 
 
 class Names:
-    """The /etc/hosts of some machines. They ask a name server on their own loopback for all other names."""
+    """A private /etc/hosts for these nodes. All other names are looked up at a name server on their own loopback."""
 
     def __init__(self, *nodes):
         self.prefix = nodes[0].data + "."
@@ -47,7 +48,7 @@ class Names:
 
 
 def listens_on(node, host):
-    """Whether the machine comes to have both ports on this address, and no other listening socket."""
+    """Waits until the machine listens on the peer and metrics ports of this address, and on nothing else."""
     def sockets():
         return sorted(line.split()[3] for line in node.init.code_and_output(["ss", "-Hltn"])[1].splitlines())
     return t.comes_true(lambda: sockets() == ["%s:%d" % (host, port) for port in (c.PORT, METRICS_PORT)], 30)
@@ -104,13 +105,13 @@ def reloads_and_bad_resolvers():
     names = Names(node)
     names.set("moving", "192.0.2.1", "127.0.0.2")
     holds = hold(node.start())
-    t.ok(listens_on(node, "127.0.0.2"), "a daemon starts on that address of its name which the machine has")
+    t.ok(listens_on(node, "127.0.0.2"), "a daemon whose name has several addresses listens on the local one")
 
-    stranger = node.agent()
-    taken = stranger.listen("127.0.0.3", c.PORT)
+    other_process = node.agent()
+    taken = other_process.listen("127.0.0.3", c.PORT)
     names.set("moving", "127.0.0.3")
     node.wait_for_log("Address already in use; still trying")
-    stranger.close(taken)
+    other_process.close(taken)
     t.ok(listens_on(node, "127.0.0.3"), "a port moves once it is free, and the supervisor gives the old one up")
 
     names.set("moving", "192.0.2.1")
@@ -118,11 +119,11 @@ def reloads_and_bad_resolvers():
     names.set("moving")
     t.ok(s.crash(node) and holds(), "a new worker keeps the lock while the name is unknown")
     t.ok(node.wait_for_log("cannot look up moving"), "the daemon reports that its name is unknown")
-    t.fails("EADDRINUSE", "listening on the last address of an unknown name", stranger.listen, "127.0.0.3", c.PORT)
+    t.fails("EADDRINUSE", "listening on the last address of an unknown name", other_process.listen, "127.0.0.3", c.PORT)
     names.set("moving", "::1")
     t.ok(listens_on(node, "[::1]"), "the ports follow a name that comes back, also to IPv6")
 
-    stranger.silent_name_server()
+    other_process.silent_name_server()
     names.set("moving")
     t.ok(s.reload(node) == 0 and holds(), "a reload keeps the lock while the name server hangs")
     node.process.terminate()

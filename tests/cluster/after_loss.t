@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Tests what a process can still do after it has lost or closed a lock."""
+"""Tests what a process can still do after it has lost or closed a lock. Fencing is off, so that the process survives
+when another node breaks its lock."""
 
 import fcntl
 import os
@@ -18,7 +19,7 @@ def _lock_byte(fd, byte, how=TRY):
 
 
 def _with_library(name, path):
-    """Loses a lock within the library's `with`. Returns whether its next `with` locks again."""
+    """Breaks a lock that the library holds in a `with` block. Returns whether the next block acquires it again."""
     lock = __import__(name).FileLock(path) if name == "filelock" else __import__(name).Lock(path)
     with lock:
         t.force(path)
@@ -185,14 +186,14 @@ def after_close(one, two):
         succeeds(label + "unlink works as for any other process", a.unlink, name)
 
 
-def heir(one, two):
+def inherited_lock(one, two):
     """A program locks a file and goes to the background, as daemons do with their pidfile."""
     parent, b, bystander = inside(one, "files"), inside(two, "files"), inside(one, "files")
     lost = parent.plain("pidfile")
     parent.flock(lost, TRY)
     daemon = parent.child()
     b.force("pidfile")
-    succeeds("another process moves a file beside a living loser", bystander.rename, "pidfile", "moved")
+    succeeds("another process renames a file while its former holder is alive", bystander.rename, "pidfile", "moved")
     bystander.rename("moved", "pidfile")
     parent.kill()
     b.flock(b.plain("pidfile"), TRY)
@@ -201,7 +202,7 @@ def heir(one, two):
     t.fails("ESTALE", label + "unlink", daemon.unlink, "pidfile")
     b.kill()
     bystander.flock(bystander.plain("pidfile"), t.EXCLUSIVE)
-    succeeds("a new holder beside that process removes the file", bystander.unlink, "pidfile")
+    succeeds("a new holder on the same node removes the file", bystander.unlink, "pidfile")
     bystander.mknod("pidfile")
     daemon.close(lost)
     succeeds(label + "unlink works again after the close", daemon.unlink, "pidfile")
@@ -218,7 +219,7 @@ def journal(one, two):
     before = b.shell(checksum).stdout
     t.fails("ESTALE", label + "creating the write-ahead log", a.plain, here + "-wal")
     t.fails("ESTALE", label + "removing the journal", a.unlink, here + "-journal")
-    t.same(a.sql(here, "UPDATE t SET v = v + 1", "COMMIT"), None, label + "the loser's transaction fails")
+    t.same(a.sql(here, "UPDATE t SET v = v + 1", "COMMIT"), None, label + "the former holder's transaction fails")
     t.ok(before and b.shell(checksum).stdout == before, label + "the next holder's journal is unchanged")
     t.same(b.sql(there, "COMMIT", "SELECT v FROM t"), [(10,)], label + "the next holder commits")
     t.same(a.sql(here, "UPDATE t SET v = v + 1", "SELECT v FROM t"), [(11,)], label + "a new connection commits")
@@ -259,7 +260,7 @@ def cut_off(cluster):
         lock(a, fd, TRY)
     cluster.isolate(victim)
     for way, lock, fd in held:
-        succeeds(way + ": unlocking without a majority succeeds", lock, a, fd, t.UNLOCK)
+        succeeds(way + ": unlocking without a quorum succeeds", lock, a, fd, t.UNLOCK)
     cluster.heal()
     for way, lock, _ in held:
         succeeds(way + ": another node gets that lock", lock, b, b.plain("cut-" + way), t.EXCLUSIVE)
@@ -277,7 +278,7 @@ def body():
     changes(one, two)
     script(one)
     after_close(one, two)
-    heir(one, two)
+    inherited_lock(one, two)
     close_then_unlink(one, two)
     journal(one, two)
     cut_off(cluster)

@@ -65,7 +65,8 @@ def rest_of(agent, fd):
 
 
 def frozen_copies(node):
-    """The worker's children, except the fencer, and the announcer, which a late FORGET of the kernel can start (rule C32)."""
+    """Returns the PIDs of the worker's children that produce backups. It skips the fencer, and the announcer, which a
+    late FORGET from the kernel can start (rule C32)."""
     children = node.shared_agent().cat("/proc/{0}/task/{0}/children".format(node.state()["pid"])).split()
     return [pid for pid in children if t.outcome(node.shared_agent().cat, "/proc/%s/comm" % pid) != "lockfs-announce\n"
             and t.outcome(node.shared_agent().cat, "/proc/%s/cmdline" % pid) != "lockfsd: fencer\0"]
@@ -85,7 +86,7 @@ def test_one_moment(cluster):
     for letter, (fd, head, whole) in zip("AB", begun):
         lines = (head + rest_of(reader, fd)).decode().splitlines()
         t.ok(lines[2:-1] == whole.splitlines()[2:-1] and whole.count(letter) > 100000,
-             "a reader that pauses gets the moment at which it began: " + letter)
+             "a reader that pauses gets the state from when it began: " + letter)
         reader.close(fd)
 
     stalled = [reader.open(path, os.O_RDONLY) for _ in range(LIMIT_BACKUPS + 1)]

@@ -3,7 +3,7 @@
 linearizable, and a lock that is no longer held must become free. blackbox/README.md describes the test and its
 environment variables.
 
-With the directory of a round that has failed as its argument, it judges that round again.
+Given the directory of a failed round as its argument, it only checks that round's history again.
 """
 
 import collections
@@ -23,14 +23,14 @@ FAULTS = (os.environ.get("FAULTS") or "network,process,members").split(",")
 VOTERS = int(os.environ.get("VOTERS") or 3)
 ROUND_S = 60
 TTL_S = 5
-# Clients go on for at most so long after the time of a round, while the last faults are undone.
+# Clients may run this much longer than their round, while the last faults are undone.
 OVERTIME_S = 20
-# A round without faults lasts until each client has made so many calls.
+# A round without faults lasts until each client has made this many calls.
 STEADY_CALLS = 20
 STEADY_MAX_S = 90
 LIVE_RESTARTS = 8
 OPTIONS = ("--snapshot-log-bytes", "131072")
-# An idle machine would lose its lockfile after a minute without heartbeats, which no load explains.
+# With this TTL, a lockfile expires after a minute without heartbeats. Load alone cannot cause such a long gap.
 IDLE_TTL_S = 45
 WORK = clients.FILE_WORK + clients.LOCK_WORK + clients.LASTING_WORK
 
@@ -54,8 +54,8 @@ class Rounds:
         self.reader = t.Agent()
 
     def shell(self, script):
-        """Runs the script in the root of a mount until it succeeds, and returns its output. A learner
-        could not remove the locks of others."""
+        """Runs the script in the root of a mount until it succeeds, and returns its output. It avoids learners, which
+        may not remove the locks of other nodes."""
         machine, tries = self.fleet.may_vote()[0], []
         if not machines.patiently(lambda: tries.append(machine.shell(60, script)) or tries[-1][0] == 0, 60):
             raise RuntimeError("%s: %r" % (script, tries[-1]))
@@ -95,8 +95,8 @@ class Rounds:
             clients.note_of_operator(directory, "restore", now(), differences=backups.restore(directory + "/backup"))
 
     def left(self):
-        """What is held. The write brings the node up to date, and only `status` counts the claims
-        that their own node has given up."""
+        """Returns what is still held. The write brings the node up to date. Claims are counted from `status`, because
+        `locks` omits those that this node has already given up."""
         text = self.shell("echo >|files/probe; cat .lockfs/status .lockfs/locks")
         rows = [line.split() for line in text.splitlines()]
         held = {mode: [os.path.join(row[1], row[8])[1:] for row in rows if row[0] == "holder" and row[3] == mode]
@@ -149,14 +149,14 @@ class Rounds:
         return self.conclude(plan, lambda: self.record(plan, injector, is_enough, works))
 
     def idle(self, meanwhile):
-        """Each machine takes a lockfile and a lock by hand, and one loses power. Then nobody makes a call,
-        so that only the daemons show that their machines live."""
+        """Each machine takes a lockfile and a manual claim, and one loses power. No client makes a call after that, so
+        only the daemons' heartbeats keep the lockfiles alive."""
         plan = self.prepare("idle", 0, steady=True, idle=True)
         victim = self.fleet.members[-1]
         for machine in self.fleet.members:
             machine.node.shared_agent().take_and_keep(machine.number, {machine.number: machine.node.mount}, plan,
                                                       machine is victim)
-        # Each election restarts the count, so the lockfile that must expire gets a short time.
+        # Each election restarts the expiry timer, so give a short TTL to the lockfile that must expire.
         self.shell("echo %d >|.ttl" % TTL_S)
         victim.lose_power()
         victim.get_power()
@@ -202,7 +202,7 @@ def all_have_called(directory):
 
 
 def steady(seed, meanwhile):
-    """Nothing may fail here, so no timeout is short enough for a busy machine to reach it."""
+    """Runs the rounds in which no call may fail. The timeouts are too long to be reached even on a busy machine."""
     fleet = machines.Fleet(3, 0, ("--ttl", "1h"), (*OPTIONS, "--op-timeout", "120s"))
     rounds = Rounds(fleet, seed)
     calm = rounds.play("calm", STEADY_MAX_S, faults.Faults(fleet, [], seed, 0), all_have_called, steady=True)

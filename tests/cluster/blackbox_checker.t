@@ -146,7 +146,7 @@ def test_lockfiles():
     take, rival = lockfile(0, "take"), lockfile(30, "take", node=2)
     wrong("two machines make one lockfile at once", take, lockfile(0, "take", node=2))
     wrong("a lockfile expires early", take, lockfile(19, "take", node=2))
-    accepts("the lockfile of a silent machine expires", take, pulse(15, "ETIMEDOUT"), rival)
+    accepts("the lockfile of an unreachable machine expires", take, pulse(15, "ETIMEDOUT"), rival)
     wrong("the lockfile of a living machine expires", take, pulse(15), rival)
     accepts("a sign of life is answered too late", take, pulse(15, seconds=6), rival)
     accepts("a lockfile expires after a reboot", take, pulse(15, boot=3), rival)
@@ -159,28 +159,28 @@ def test_lockfiles():
     accepts("an idle machine dies and loses its lockfile", take, left(100, boots=[]), idle=True)
 
 
-def test_locks_by_hand():
+def test_manual_claims():
     wrong = functools.partial(rejects, rule=lasting.MANUAL)
-    wrong("a lock by hand ends early", by_hand(0, 3000), by_hand(2, 3000, node=2))
-    accepts("a lock by hand ends in time", by_hand(0, 3000), by_hand(3, 3000, node=2))
-    accepts("a lock by hand has ended before its answer", by_hand(0, 1000, seconds=3), by_hand(2, 3000, node=2))
-    accepts("a lock by hand is given back", by_hand(0, 0), at(1, "manual", "release"), by_hand(2, 0, node=2))
-    wrong("a lock by hand ends with its machine", by_hand(0, 0), left(100, boots=[]))
-    wrong("a backup lacks a lock by hand", by_hand(0, 0), backup(1))
+    wrong("a manual claim ends early", by_hand(0, 3000), by_hand(2, 3000, node=2))
+    accepts("a manual claim ends in time", by_hand(0, 3000), by_hand(3, 3000, node=2))
+    accepts("a manual claim has ended before its answer", by_hand(0, 1000, seconds=3), by_hand(2, 3000, node=2))
+    accepts("a manual claim is released", by_hand(0, 0), at(1, "manual", "release"), by_hand(2, 0, node=2))
+    wrong("a manual claim ends with its machine", by_hand(0, 0), left(100, boots=[]))
+    wrong("a backup lacks a manual claim", by_hand(0, 0), backup(1))
 
 
 def test_freeing():
     wrong = functools.partial(rejects, rule=lasting.FREED)
     wrong("a closed claim stays", left(200, claims=1))
     wrong("a waiter stays", left(200, waiters=1))
-    accepts("a closed claim comes free late", left(100, claims=1), left(200))
+    accepts("a closed claim becomes free late", left(100, claims=1), left(200))
     take, stays = lockfile(0, "take"), left(200, lockfile=["key"])
     accepts("the lockfile of a living machine stays", take, stays)
     wrong("the lockfile of a dead machine stays", take, lockfile(1, "take", "EEXIST", 2), dict(stays, boots=[2]))
     wrong("a removed lockfile stays", take, lockfile(1, "release"), stays)
     stays = left(200, manual=["key"], claims=1)
-    accepts("a lock by hand stays although its call timed out", by_hand(0, 0, "ETIMEDOUT"), stays)
-    wrong("a lock by hand outlasts its time", by_hand(0, 3000), stays)
+    accepts("a manual claim stays although its call timed out", by_hand(0, 0, "ETIMEDOUT"), stays)
+    wrong("a manual claim outlasts its time", by_hand(0, 3000), stays)
 
 
 def test_removals():
@@ -236,7 +236,7 @@ def test():
     test_files()
     test_locks()
     test_lockfiles()
-    test_locks_by_hand()
+    test_manual_claims()
     test_freeing()
     test_removals()
     test_jobs()

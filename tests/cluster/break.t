@@ -24,7 +24,7 @@ def hold(node, name, ttl, delay="0"):
 
 
 def boot_again(node):
-    """A new daemon that cannot prove that the last one is dead, as after a reboot."""
+    """Restarts the daemon so that it cannot prove that the previous one is dead, as after a reboot."""
     node.kill()
     lock = node.data + "/lock"
     os.link(lock, t.base() + "/old-lock")  # so that the new file has another inode
@@ -66,9 +66,9 @@ def rebooted(cluster, one, two, learner):
 
     root.chown(lock, NOBODY, NOBODY)
     result = sh(root, "setpriv --reuid=%d lockfs break --dead %s" % (NOBODY, lock))
-    t.same((result.returncode, "root" in result.stderr), (77, True), "--dead is not for the lock's owner")
+    t.same((result.returncode, "root" in result.stderr), (77, True), "the lock's owner may not use --dead")
     result = sh(learner.agent(), "lockfs break --dead " + learner.path("long"))
-    t.same((result.returncode, "voter" in result.stderr), (77, True), "--dead is not for root on a learner")
+    t.same((result.returncode, "voter" in result.stderr), (77, True), "root on a learner may not use --dead")
     t.same(len(one.rows("long", "holders")), 1, "a --dead that is refused ends nothing")
 
     token = one.rows("long", "holders")[0].token

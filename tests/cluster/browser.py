@@ -1,7 +1,5 @@
-"""
-`lockfs web` on a node of a cluster, and Chromium on the same node, driven by the WebDriver protocol.
-Both end with the namespaces of the node, from which no route leads to the outside.
-"""
+"""Runs `lockfs web` and Chromium on one node of a cluster, and controls the browser through WebDriver. Neither can
+reach the outside network, and both end with the node's namespaces."""
 
 import base64
 import http.client
@@ -83,17 +81,17 @@ class Browser:
         self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def evaluate(self, script, *arguments):
-        """The result of the body of a function. A promise is awaited."""
+        """Runs `script` as the body of a JavaScript function, and returns its result. A promise is awaited."""
         return self._ask("/execute/sync", script=script, args=arguments)
 
     def texts(self, selector):
-        """What each of these elements shows, with single blanks."""
+        """Returns the visible text of each matching element, with white space collapsed."""
         found = self.evaluate("return [...document.querySelectorAll(arguments[0])].map((e) => e.innerText ?? e.textContent)",
                               selector)
         return [" ".join(text.split()) for text in found]
 
     def shows(self, selector, *parts):
-        """Whether one of these elements comes to show all the parts."""
+        """Waits until a matching element contains all of `parts`. Returns False on a timeout."""
         found = t.comes_true(lambda: any(all(part in text for part in parts) for text in self.texts(selector)))
         if not found:
             t.note("%s shows %r" % (selector, self.texts(selector)[:20]))

@@ -1,7 +1,7 @@
 """Cuts off a node that holds as many locks as it can, and measures when its holders stop and when their locks pass on.
 The daemons have the shipped defaults. The node also runs a crowd of idle processes, and a busy loop for each processor.
 
-Every holder has a child. There are two shapes:
+Every holder has a child. The locks are distributed in one of two shapes:
 
     few    32 holders have all the locks
     many   thousands of holders have one lock each, and 24 more have the rest
@@ -45,10 +45,10 @@ Timing = collections.namedtuple("Timing", "last_pause_s first_grant_s margin_s u
 
 
 def _watch(groups, end_flag):
-    """Returns for each list of PIDs a time after which none of them has run, until the file `end_flag` appeared.
+    """Samples the processes until the file `end_flag` appears. Returns, for each group, when one of them last ran.
 
-    The processes sleep, and must run for a moment in order to stop. So one that is paused in the end has been paused
-    since its CPU clock last moved. Reading that clock costs a small part of what reading its state in /proc does."""
+    The processes are asleep, but must run briefly in order to stop. So a paused process has been paused since its CPU
+    clock last advanced. Reading that clock is much cheaper than reading its state in /proc."""
     def clocks(pids):
         return [t.outcome(time.clock_gettime_ns, ~pid << 3 | 2) for pid in pids]  # as in clock_getcpuclockid(3)
 
@@ -88,13 +88,13 @@ def pids_of(holders):
 
 
 class BusyNode:
-    """A follower with all its holders. `wanted` are those for whose first lock a successor will wait."""
+    """A follower with its lock holders. Another node will wait for the first lock of each holder in `wanted`."""
 
     def __init__(self, shape):
         self.cluster = c.Cluster().start()
         self.node, self.other = self.cluster.followers()
         self.observer, self.successor = self.node.agent(), self.other.agent()
-        # The kernel shares the processors by sessions, and these two must not wait behind the daemons.
+        # The kernel divides CPU time among sessions. Give these two their own, so that the daemons do not delay them.
         self.observer.setsid()
         self.successor.setsid()
         self._numbers = itertools.count()
@@ -107,7 +107,7 @@ class BusyNode:
         rest = LOCKS - self.locks() if LOCKS else 1 << 30
         self.holders += self._start(CLAIM_KINDS, LARGE_HOLDERS, math.ceil(rest / LARGE_HOLDERS / len(CLAIM_KINDS)))
         self.wanted = [holder for holder in self.holders if holder.number < 2]
-        # The crowd is younger than the holders, so any process in it might have inherited a lock.
+        # Start the idle processes last. The fencer must then assume that any of them may have inherited a lock.
         self.crowd = self._start(["none"], CROWD // 2, 0)
 
     def _start(self, kinds, count, locks):
@@ -165,5 +165,5 @@ def for_each_shape(use):
         def busy_node():
             busy = BusyNode(shape)
             use(shape, busy)
-            busy.node.die()  # which is much faster than releasing every lock
+            busy.node.die()  # This is much faster than releasing every lock.
         t.separately(busy_node)

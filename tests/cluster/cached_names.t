@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
 """
-The kernel caches free names that programs open again and again. No cached name grants a lock,
-refuses one, or is in the way of another name.
+The kernel caches the names of free locks that programs open repeatedly. A stale cache entry must never grant a lock,
+refuse one, or prevent the name from being reused.
 
-Each call is made right after an open(2) has shown that the name is cached. If the machine is so
-slow that the kernel has forgotten the name, the answers are the same.
+Each call is made right after an open(2) has shown that the name is cached. If the entry expires in between on a slow
+machine, the expected results are the same.
 """
 
 import os
@@ -20,7 +20,7 @@ REQUESTS_MAX = 5
 
 
 def _cycle(path, count):
-    """Makes the system calls of `flock FILE true` so many times."""
+    """Makes the system calls of `flock FILE true` `count` times."""
     for _ in range(count):
         fd = os.open(path, os.O_CREAT | os.O_RDONLY | os.O_CLOEXEC, 0o666)
         t.flock(fd, t.EXCLUSIVE)
@@ -90,7 +90,7 @@ def free(one, two):
 
 
 def held(one, two):
-    """A name is cached here, and claimed there."""
+    """One node has cached a name as free, and another node claims it."""
     a, b = one.agent(), two.agent()
     path, there = one.unlimited("held"), two.unlimited("held")
     a.cached_then(path, "getpid")
@@ -107,7 +107,7 @@ def held(one, two):
 
 
 def others(one, two):
-    """Other names take the place of a cached one, on this node and on the other."""
+    """Creates links and directories under a cached name, on the node that caches it and on another one."""
     for node, name in ((one, "here"), (two, "there")):
         a, b = one.agent(), node.agent()
         path = one.unlimited(name)
@@ -140,17 +140,17 @@ def permissions(one, two):
     owner = one.agent()
     owner.mkdir(one.path("private"), 0o755)
     path = one.path("private", "file")
-    stranger = owner.child()
-    stranger.setresgid(NOBODY, NOBODY, NOBODY)
-    stranger.setresuid(NOBODY, NOBODY, NOBODY)
+    other_user = owner.child()
+    other_user.setresgid(NOBODY, NOBODY, NOBODY)
+    other_user.setresuid(NOBODY, NOBODY, NOBODY)
     owner.cached_then(path, "getpid")
-    t.fails("EACCES", "open with O_CREAT by a stranger", stranger.plain, path)
+    t.fails("EACCES", "open with O_CREAT by another user", other_user.plain, path)
     there = two.agent()
     there.umask(0o077)
     owner.cached_then(path, "getpid")
     fd, _ = c.acquires_within(there, two.path("private", "file"), 10)
     there.write(fd, b"secret")
-    t.fails("EACCES", "open of another node's claim by a stranger", stranger.cat, path)
+    t.fails("EACCES", "open of another node's claim by another user", other_user.cat, path)
     t.same(owner.cat(path), "secret", "the owner reads another node's claim through a cached name")
     there.kill()
     owner.kill()

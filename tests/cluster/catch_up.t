@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A follower that was away catches up, and needs little memory and disk for it."""
+"""A follower that was down while the others kept writing catches up, from the log or from a snapshot. Memory and disk
+use must stay bounded on the way."""
 
 import os
 import random
@@ -10,10 +11,10 @@ import lockfs_test as t
 
 LOG_BYTES = 256 << 10
 LOCKS = 200
-# Rounds, in each of which the log is written anew some times over.
+# Each round writes enough to compact the log several times.
 ROUNDS, WRITES = 6, 1500
 CONTENT = b"c" * 4096
-# What a daemon may grow by, once it has seen the load.
+# How much a daemon's memory may grow after it has warmed up.
 GROWTH_KIB = 24 << 10
 
 WRITERS = 8
@@ -21,7 +22,7 @@ RESERVE_MAX = 24 << 20
 
 
 def churn(path, count):
-    """So many writes of 4 KiB in claims that come and go."""
+    """Makes `count` writes of 4 KiB to short-lived claims."""
     for i in range(0, count, 10):
         fd = t.acquire("%s-%d" % (path, i % 7))
         for _ in range(10):
@@ -69,7 +70,7 @@ def work_on(cluster, dead):
     t.note("resident, KiB: %r, then %r; logs on disk, MiB: %r" % (before, after, sizes))
     t.ok(all(b - a < GROWTH_KIB * t.SLOW for a, b in zip(before, after)),
          "memory stays bounded while a follower is dead")
-    # Some files of 4 MiB, whatever was written.
+    # The log should stay at a few segments of 4 MiB, however much is written.
     t.ok(all(size <= 24 for some in sizes for size in some), "the log stays bounded while a follower is dead")
     t.ok(all(segments(node)[0] > "log-0000000000000001" for node in nodes),
          "the first segment of the log is removed while a follower is dead")
@@ -103,7 +104,7 @@ t.AGENT_CALLS.update(churn=churn, churn_until=churn_until, write_often=write_oft
 
 
 def make_state(one, rng):
-    """Locks with settings: what a snapshot has to bring."""
+    """Creates locks with random limits, for a snapshot to transfer. Returns the limits."""
     state = {}
     for i in range(LOCKS):
         name = "lock-%03d" % i
@@ -126,10 +127,8 @@ def same_view(cluster, state):
 
 
 def long_absence():
-    """
-    A follower is dead for long: the work goes on, the log is cut off, memory stays bounded; and it comes back by a
-    snapshot while the work goes on, and gives right answers.
-    """
+    """While a follower is down, the others keep working, compact their logs, and use bounded memory. The follower then
+    catches up from a snapshot under load, and must return correct results."""
     rng = random.Random(c.seed())
     cluster = c.Cluster("--ttl", "10", always=("--op-timeout", "20", "--snapshot-log-bytes",
                                                str(LOG_BYTES))).start()
@@ -142,10 +141,10 @@ def long_absence():
     dead.kill()
     state = make_state(alive[0], rng)
     alive[0].shared_agent().rmdir(alive[0].path("gone"))
-    keepers = [node.agent() for node in alive]
-    fds = [keeper.acquire(node.path("kept", "of-%d" % node.number))
-           for keeper, node in zip(keepers, alive)]
-    numbers = [keeper.token_of(fd) for keeper, fd in zip(keepers, fds)]
+    holders = [node.agent() for node in alive]
+    fds = [holder.acquire(node.path("kept", "of-%d" % node.number))
+           for holder, node in zip(holders, alive)]
+    numbers = [holder.token_of(fd) for holder, fd in zip(holders, fds)]
     work_on(cluster, dead)
 
     stop = t.base() + "/stop"
@@ -162,7 +161,7 @@ def long_absence():
     fd = mine.acquire(dead.path("kept", "mine"))
     first = int(dead.cat("busy", "last"))
     t.ok(t.comes_true(lambda: int(dead.cat("busy", "last")) > first + 100),
-         "the other nodes go on granting after the follower's return")
+         "the other nodes keep granting after the follower's return")
     t.ok(mine.token_of(fd) > max(numbers), "the restarted follower grants a larger token")
     c.touch(stop)
     done = [worker.finish(60) for worker in workers]
@@ -172,22 +171,22 @@ def long_absence():
     t.same(limits, state, "all nodes show the limit of every lock")
     t.same(sorted(file for _, _, file in rows),
            sorted(["mine"] + ["of-%d" % node.number for node in alive]), "all nodes show the holders")
-    t.same([c.token_or_errno(keeper, fd) for keeper, fd in zip(keepers, fds)], numbers,
+    t.same([c.token_or_errno(holder, fd) for holder, fd in zip(holders, fds)], numbers,
            "nobody has lost a lock meanwhile")
     indexes = [int(node.state()["applied_index"]) for node in cluster]
     t.ok(t.comes_true(lambda: int(dead.state()["applied_index"]) >= max(indexes)),
          "the restarted follower has applied all that the others have")
     c.check_equal(cluster)
-    # Now its voice counts: one of those that worked dies.
+    # Kill one of the other nodes, so that the quorum depends on the restarted follower.
     alive[0].kill()
     cluster.wait_ready(dead, alive[1])
-    t.ok(True, "the restarted follower and one other node make a majority")
+    t.ok(True, "the restarted follower and one other node make a quorum")
     t.same([row.file for row in dead.rows("kept", "holders") if row.file == "mine"], ["mine"],
            "the restarted follower keeps its claim when another node dies")
     alive[0].start()
     cluster.wait_ready()
     quiet(cluster, dead, alive[1])
-    for agent in keepers + workers + [mine]:
+    for agent in holders + workers + [mine]:
         agent.kill()
 
 

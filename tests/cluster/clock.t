@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Tests how wrong clocks affect the leases of nodes and the cluster's date."""
+"""Tests how wrong clocks affect leases and the cluster's wall-clock time. A preloaded library shifts or slews the
+clocks of each daemon."""
 
 import os
 import random
@@ -12,7 +13,7 @@ import lockfs_test as t
 
 HOUR = 3600
 STEPS = (HOUR, -HOUR, 400 * 24 * HOUR, -24 * HOUR, 0)
-SLEWED_PPM = 83333  # as fast as chrony does it, if not told otherwise
+SLEWED_PPM = 83333  # chrony's default maximum slew rate
 
 DAY_S = 86400
 
@@ -33,7 +34,7 @@ def environment(number):
 
 
 def seen_shift(node):
-    """How far ahead the daemon's clock is, by what it shows as a claim's mtime."""
+    """Returns how far ahead the daemon's clock is, judging by the mtime that it reports for a claim."""
     return node.shared_agent().stat(node.unlimited("kept-%d" % node.number)).st_mtime - time.time()
 
 
@@ -66,7 +67,7 @@ def leaps(cluster, rng):
             done += 1
         t.ok(time.monotonic() >= end, "for a TTL, every claim is granted: %d" % done)
         t.same([c.token_or_errno(agent, fd) for agent, fd in zip(agents, fds)], numbers,
-               "no claim is lost when the wall clocks leap")
+               "no claim is lost when the wall clocks jump")
     victim = cluster.followers()[0]
     set_clock(victim.number, HOUR)
     other = cluster.others(victim)[0]
@@ -77,13 +78,13 @@ def leaps(cluster, rng):
     got, took = c.acquires_within(b, other.unlimited(name), c.FAILOVER_S)
     was_paused = agents[victim.number - 1].is_paused()
     t.ok(isinstance(got, int) and took >= c.TTL_S / 2,
-         "a lease runs out as ever while clocks leap: %.2f s" % took)
-    t.ok(was_paused, "the cut-off holder is paused before the next grant, although clocks leap")
+         "a lease expires normally while clocks jump: %.2f s" % took)
+    t.ok(was_paused, "the cut-off holder is paused before the next grant, although clocks jump")
     cluster.heal()
 
 
 def slewed(cluster):
-    """The clock of one node is slowed, those of the others are sped up, and it is cut off."""
+    """Cuts off a node whose clock runs slow, while the clocks of the others run fast."""
     cluster.wait_ready()
     victim = cluster.followers()[0]
     for node in cluster:
@@ -103,10 +104,8 @@ def slewed(cluster):
 
 
 def leases():
-    """
-    The wall clock of a node leaps to and fro: nothing is lost by it, and nothing held longer. While the system
-    clocks are slewed, as chrony does it, a node still knows first that it has lost a claim.
-    """
+    """Jumps of the wall clock neither shorten nor extend a lease. While the clocks are slewed, as by chrony, a cut-off
+    holder is still paused before another node gets its lock."""
     rng = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
     cluster.leader().make_unlimited()
@@ -126,12 +125,12 @@ def one_clock_ahead(number):
 def backup_by_wrong_clock(node):
     t.wait_until(lambda: node.state()["date"] == "wrong")
     backup = node.shared_agent().code_and_output([t.BUILD + "/lockfs", "backup", "--mount", node.mount, "-"])[1]
-    date_s = int(re.search(r"^time (\d+)", backup, re.M)[1]) / 1000
-    t.ok(abs(date_s - time.time()) < DAY_S, "a backup has the cluster's date, whatever the clock of its node")
+    backup_s = int(re.search(r"^time (\d+)", backup, re.M)[1]) / 1000
+    t.ok(abs(backup_s - time.time()) < DAY_S, "a backup has the cluster's time, even if the clock of its node is wrong")
 
 
-def job_before_dates(cluster, leader, learner):
-    """A node that reaches only the leader serves for a while before it trusts that one's date."""
+def job_before_clock_check(cluster, leader, learner):
+    """A node that can reach only the leader serves requests for a while before it trusts the leader's clock."""
     part = t.base() + "/part"
     os.mkdir(part)
     learner.stop()
@@ -142,23 +141,23 @@ def job_before_dates(cluster, leader, learner):
     script = ("mount --bind {0}/files {1} && umount -l {0} && TZ={3} {2}/lockfs run --once-per day {1}/job true"
               .format(learner.mount, part, t.BUILD, t.zone_at_noon()))
     t.same(tuple(learner.shared_agent().code_and_output(["unshare", "--mount", "sh", "-c", script])), (0, ""),
-           "a job waits until its node knows the date, also where `.lockfs` is not mounted")
+           "a job waits until its node has checked its clock, even where `.lockfs` is not mounted")
     cluster.heal()
 
 
-def dates():
-    """The cluster's date (rule C29) in a backup, and on a node that has not learnt it yet."""
+def cluster_time():
+    """Tests the cluster's wall-clock time (rule C29) in a backup, and on a node that has not learnt it yet."""
     cluster = c.Cluster(count=4, environment=one_clock_ahead)
     first, wrong, third, learner = cluster
     cluster.start(first, wrong, third)
     learner.first_options = lambda: ["--join", cluster.join_token("--learner")]
     cluster.start(learner)
     backup_by_wrong_clock(wrong)
-    job_before_dates(cluster, first, learner)
+    job_before_clock_check(cluster, first, learner)
 
 
 def test():
-    t.separately(leases, dates)
+    t.separately(leases, cluster_time)
 
 
 t.main(test)

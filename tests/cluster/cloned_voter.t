@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A copy of a data directory never serves under the id of its original. It replaces the original if that is gone, and
-gives way if that still runs (rule C15)."""
+"""A copy of a data directory never serves under the ID of the original node. It replaces the original if that is gone,
+and otherwise stops or joins as a new node (rule C15). The test copies both files and whole disk images."""
 
 import glob
 import os
@@ -50,7 +50,7 @@ def of_a_sole_voter():
 
 
 def behind_one_broken_link():
-    """One voter does not hear the original, and it is the only one that the clone reaches."""
+    """The clone can reach only one voter, and that voter is cut off from the original."""
     cluster = v.cluster(learners=1, unused=1)
     *voters, original, clone = cluster
     deaf = next(node for node in voters if node is not cluster.leader())
@@ -97,7 +97,7 @@ def moved():
 
 
 def with_a_stale_voter():
-    """The copy and a voter that was away would be a quorum, and neither has the last grants."""
+    """The copy and a voter that was down could form a quorum, although both lack the latest grants."""
     cluster = v.cluster()
     copied, away, informed = cluster
     away.kill()
@@ -138,7 +138,7 @@ def all_copied():
 
 
 def reloaded():
-    """A new machine ID has the same effect as this change of the file `identity`."""
+    """Touches the file `identity`, so that a running node looks like a copy. A new machine ID has the same effect."""
     cluster = v.cluster()
     node = cluster.followers()[0]
     job, before = f.Job(node, "job"), v.member_id(node)

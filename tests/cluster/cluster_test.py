@@ -27,14 +27,14 @@ import lockfs_test as t  # noqa: E402
 import slow_network  # noqa: E402
 
 PORT = 7101
-# What tests use where time matters: losses after 3 s, elections after 0.2 s.
+# Options for tests that wait for timeouts: a lease lasts 3 s, and an election starts after 0.2 s.
 QUICK = ("--ttl", "3", "--election-ms", "200", "--heartbeat-ms", "40")
 TTL_S = 3
 # The longest wait for a failover: twice the TTL is promised, and the rest allows for a busy machine.
 FAILOVER_S = 2 * TTL_S + 10
 
-# With old clusters, a machine's uptime passes 2^32 ms after so many seconds, when its cluster has
-# begun.
+# In an old cluster (see OLD in tests/README.md), the machines' uptime passes 2^32 ms this many seconds into the test,
+# when the cluster is already running.
 OLD_UPTIME_S = 6
 
 CLONE_NEWUTS, CLONE_NEWNET = 0x04000000, 0x40000000
@@ -43,7 +43,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def seed():
-    """The seed of this run, which is printed. SEED=n repeats the run."""
+    """Chooses, prints and returns the random seed of this run. SEED=n repeats a run."""
     number = int(os.environ.get("SEED") or random.randrange(1 << 30))
     t.note("SEED=%d" % number)
     return number
@@ -54,7 +54,7 @@ def seed():
 
 @functools.lru_cache(maxsize=None)
 def _ahead_s():
-    """One offset for the clocks of all machines of a test, so that their times can be compared."""
+    """Returns the offset of the machines' uptime. All use the same offset, so that their times can be compared."""
     return t.old_uptime(OLD_UPTIME_S)
 
 
@@ -138,7 +138,7 @@ t.AGENT_CALLS.update(spawn=_spawn, poll_child=_poll_child, run_program=_run_prog
 
 
 class Process:
-    """A child of an init, with what tests use of subprocess.Popen."""
+    """A process that an Init has started. It has the methods of subprocess.Popen that the tests need."""
 
     def __init__(self, init, argv, log_path, environment):
         self.init = init
@@ -192,7 +192,7 @@ class ClusterNode(t.Node):
         self.foreground = ["-f"]
         self._shared_agent = None
 
-    # programs here
+    # ---- programs on the node
 
     def agent(self):
         return self.init.child()
@@ -235,7 +235,7 @@ class ClusterNode(t.Node):
     def voters(self):
         return sorted(name for name, row in self.members().items() if row[0] == "voter")
 
-    # its daemon
+    # ---- the daemon
 
     def address(self):
         return self.host
@@ -247,7 +247,7 @@ class ClusterNode(t.Node):
         self.host = host
 
     def first_options(self):
-        """Node 1 begins the cluster, and the others are invited by its leader."""
+        """Returns the options for the first start. Node 1 creates the cluster, and the others get a join token."""
         return [] if self.number == 1 else ["--join", self.cluster.join_token()]
 
     def argv(self, *options):
@@ -262,10 +262,8 @@ class ClusterNode(t.Node):
         self.foreground = ["-f"]
 
     def spawn(self, *options):
-        """
-        Starts the daemon. Without options, the first start makes a new member, and later ones pass
-        none.
-        """
+        """Starts the daemon without waiting for it. If no options are given, the first start creates or joins the
+        cluster, and later starts rely on the data directory."""
         if not options and not self.has_started:
             options = (*self.first_options(), *self.options)
             if t.is_old() and self.number == 1:
@@ -275,7 +273,7 @@ class ClusterNode(t.Node):
                                self.environment)
 
     def is_up(self):
-        # A program of the node would wait for a daemon that does not answer.
+        # Read mountinfo from outside, because an access to the mount would block if the daemon hangs.
         with open("/proc/%d/mountinfo" % self.init.outer_pid) as file:
             found = [line.partition(" - ") for line in file if line.split()[4] == self.mount]
         return bool(found) and found[-1][2].startswith("fuse.lockfs")
@@ -290,11 +288,11 @@ class ClusterNode(t.Node):
             self.init.run("umount", "-l", self.mount)
 
     def log_since(self, since=0):
-        """The log from that length on."""
+        """Returns the daemon's log, starting at the offset `since`."""
         return self.log()[since:]
 
     def answer_prompt_with(self, word):
-        """From now on the daemon finds this word on its standard input."""
+        """Passes `word` on standard input at each later start of the daemon, as the answer to its prompt."""
         self.program = self.data + ".answers"
         with open(self.program, "w") as file:
             file.write('#!/bin/sh\nexec "%s" "$@" <<END\n%s\nEND\n' % (t.LOCKFSD, word))
@@ -313,7 +311,7 @@ class ClusterNode(t.Node):
         return code, output
 
     def worker(self):
-        """The pid of the present or last worker, in the node's pid namespace."""
+        """Returns the PID of the current or most recent worker, in the node's PID namespace."""
         return int(t.cat("/proc/%d/root%s/lock" % (self.init.outer_pid, self.data)))
 
     def worker_pid(self):
@@ -338,10 +336,10 @@ class ClusterNode(t.Node):
         self.process = None
 
     def boot(self):
-        """The machine that died is back, with its disk. Its daemon is not started yet."""
+        """Boots the machine again after die(). It keeps its disk. The daemon is not started yet."""
         self.init = Init(self.name)
         self._shared_agent = None
-        # The kernel takes its time to remove the old wire.
+        # The kernel removes the old veth pair asynchronously, so it may still exist.
         self.cluster.switch.run_program(["ip", "link", "delete", "port%d" % self.number])
         self.cluster._connect(self)
 
@@ -356,15 +354,15 @@ class ClusterNode(t.Node):
         name = self.path("serves-%d" % self.number)
         fd = t.outcome(self.shared_agent().flock_file, name, t.EXCLUSIVE | t.NONBLOCK)
         if isinstance(fd, int):
-            # After a mere close, other nodes may still list the claim (rule B6).
+            # Unlock explicitly. After only a close, other nodes might still list the claim (rule B6).
             t.outcome(self.shared_agent().flock, fd, t.UNLOCK)
             self.shared_agent().close(fd)
         return isinstance(fd, int) and self.state()["node"] == self.name
 
 
 class Nat:
-    """A router that masquerades, with these nodes behind it. Cluster.cut() and isolate() take it in
-    their place. It silently drops the packets of connections that it does not know."""
+    """A masquerading router with `nodes` behind it. To cut these nodes off, pass the router to Cluster.cut() or
+    isolate(). It silently drops the packets of connections that it does not know."""
 
     RULES = """table ip nat {
         chain leaving { type nat hook postrouting priority 100; oifname "wire" masquerade random; }
@@ -402,12 +400,10 @@ class Nat:
 
 class Cluster:
     def __init__(self, *options, count=3, always=(), environment=None, slow=False):
-        """
-        `options` for the first start of each node, `always` for each start; `environment` gives
-        what a node's daemon has in its environment, from the number of the node. The
-        cluster begins as node 1, and the others join it when they are started first. A `slow` network
-        allows set_round_trip().
-        """
+        """Creates `count` machines. Node 1 creates the cluster, and each other node joins it at its first start.
+
+        A daemon gets `options` at its first start, and `always` at every start. `environment` is a function from a
+        node's number to the environment variables of its daemon. set_round_trip() requires `slow`."""
         self.always = always
         self.count = count
         self._cuts = {}
@@ -442,14 +438,14 @@ class Cluster:
             return code == 0 and output.splitlines()[0]  # a warning may follow
         found = t.comes_true(invite, 60)
         if not found:
-            raise RuntimeError("nobody can be invited")
+            raise RuntimeError("no join token can be created")
         return found
 
     def __iter__(self):
         return iter(self.nodes)
 
     def start(self, *nodes):
-        """Starts these nodes, by default all, and waits until they serve and the votes are given out."""
+        """Starts these nodes, by default all. Waits until they serve requests and enough of them are voters."""
         nodes = nodes or self.nodes
         new = [node for node in nodes if not node.has_started]
         for node in nodes:
@@ -476,7 +472,7 @@ class Cluster:
             return max(leading, key=lambda one: one[0])[1] if leading else None
         found = t.comes_true(find, timeout_s)
         if not found:
-            raise RuntimeError("nobody leads")
+            raise RuntimeError("there is no leader")
         return found
 
     def others(self, *nodes):
@@ -488,7 +484,7 @@ class Cluster:
     def set_fence(self, value):
         self.leader().set_fence(value)
 
-    # the network
+    # ---- the network
 
     def set_round_trip(self, ms, *nodes):
         """Sets the round trip between these nodes, by default all, and any other node."""
@@ -502,19 +498,18 @@ class Cluster:
         self.drop([pair for other in self.others(node) for pair in ((node, other), (other, node))])
 
     def isolate_from_reads(self, node):
-        """Returns when the node can read no more: a read lease is shorter than an
-        election timeout."""
+        """Isolates the node, and waits until its read lease has expired, which takes less than an election timeout."""
         settings = dict(line.split(None, 1) for line in node.cat(".lockfs", "settings").splitlines())
         self.isolate(node)
         time.sleep(int(settings["election_ms"]) / 1000)
 
     def drop(self, pairs, percent=100, longer_than=0):
-        """Loses this share of the packets above a length from the first node of each pair to the second."""
+        """For each pair (sender, receiver), drops `percent` percent of the packets that exceed `longer_than` bytes."""
         self._cuts.update({(a.number, b.number): (percent, longer_than) for a, b in pairs})
         self._apply()
 
     def heal_link(self, a, b):
-        """Ends the cut between these two only."""
+        """Reconnects a and b. Other cuts remain."""
         for pair in ((a.number, b.number), (b.number, a.number)):
             self._cuts.pop(pair, None)
         self._apply()
@@ -542,16 +537,16 @@ class Cluster:
         for node in self.nodes:
             if node.stopped and node.is_alive():
                 node.thaw()
-        # All are stopped at once, since the last node alone would have no majority.
+        # Stop all daemons at once. If they stopped in turn, the last one would have no quorum.
         ending = [node for node in self.nodes if node.is_alive()]
         for node in ending:
             node.process.terminate()
-        t.same([node.wait() for node in ending], [0] * len(ending), "all daemons end with 0")
+        t.same([node.wait() for node in ending], [0] * len(ending), "all daemons exit with 0")
         if self.network:
             self.network.stop()
 
 
-# ---- what tests ask again and again
+# ---- common operations and checks
 
 
 def token_or_errno(agent, fd):
@@ -560,7 +555,7 @@ def token_or_errno(agent, fd):
 
 
 def try_acquire(agent, path):
-    """One try to acquire: a descriptor, or the name of an errno."""
+    """Tries once to acquire the lock. Returns a descriptor, or the name of an errno."""
     return t.outcome(agent.acquire, path)
 
 
@@ -575,7 +570,7 @@ def acquires_within(agent, path, timeout_s):
 
 
 def token_at(node):
-    """The token of a claim that the node takes and releases."""
+    """Acquires and releases a lock on the node, and returns its token."""
     fd, _ = acquires_within(node.shared_agent(), node.unlimited("job"), 30)
     number = node.shared_agent().token_of(fd)
     node.shared_agent().unlink(node.unlimited("job"))
@@ -584,7 +579,7 @@ def token_at(node):
 
 
 def check_equal(cluster):
-    """One test point: all nodes have applied the same entries, and report the same counts."""
+    """Checks that all nodes have applied the same entries, and report the same counts."""
     def differs():
         states = [node.state() for node in cluster]
         if len({state["applied_index"] for state in states}) > 1:

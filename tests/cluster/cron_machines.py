@@ -17,11 +17,11 @@ from cluster_test import t
 
 METRICS_PORT = 7102
 SCRAPE_S = 300
-# lockfsd answers for so long with the same metrics.
+# lockfsd caches its metrics for this long.
 METRICS_FRESH_S = 0.1
 HOUR_S = 3600
 
-# Mounts what the root directory $1 shares with this machine; the mailer and lockfs are its own.
+# Bind-mounts the host's system directories into the root directory $1, which has its own sendmail and lockfs.
 MOUNTS = r"""
     cd "$1" && for name in usr dev proc sys; do mount --rbind /$name $name; done
     mount --bind "$2" shared && mount --bind own/sbin usr/sbin && mount --bind own/bin usr/local/bin
@@ -56,7 +56,7 @@ def write(path, text, mode=0o644):
 def must(condition, what):
     found = t.comes_true(condition, 60)
     if not found:
-        raise RuntimeError("this does not happen: " + what)
+        raise RuntimeError("timed out waiting until " + what)
     return found
 
 
@@ -90,7 +90,7 @@ class Machine:
         must(lambda: t.cat(self.root + "/run/alarm"), "cron starts on " + self.name)
 
     def wake_cron(self):
-        """Returns when cron has started all that is due, which it does a second after the minute."""
+        """Advances cron's clock to one second after the minute, and waits until cron has started all due jobs."""
         write(self.root + "/run/clock", "%d\n" % (self.world.now + 1))
         must(lambda: int(t.cat(self.root + "/run/alarm") or 0) > self.world.now + 1, "cron wakes on " + self.name)
 
@@ -123,7 +123,7 @@ class Machine:
 
 class World:
     def __init__(self, begin, zone, zones):
-        """It is `begin` in `zone`, by which the test tells the time. `zones` has those of the machines."""
+        """Sets the clock to `begin`. The test gives all times in `zone`. `zones` maps machine names to time zones."""
         self.zone = zoneinfo.ZoneInfo(zone)
         self.first_day = datetime.datetime.fromisoformat(begin).replace(tzinfo=self.zone)
         self.begin = self.now = int(self.first_day.timestamp())
@@ -173,7 +173,7 @@ class World:
             self.scrape()
             self.now = min(end, self.now - self.now % HOUR_S + HOUR_S)
             write(self.shared + "/clock", "%d\n" % self.now)
-            must(lambda: all(machine.node.state()["date_ahead_ms"] == "0" for machine in self.up()), "the dates agree")
+            must(lambda: all(machine.node.state()["date_ahead_ms"] == "0" for machine in self.up()), "the clocks agree")
             for machine in self.up():
                 before = machine.last_pid()
                 machine.wake_cron()
@@ -181,7 +181,7 @@ class World:
                     self.settle()
 
     def running(self):
-        """The machines on which a script has begun that runs until the test ends it."""
+        """Returns the machines on which a script is running and waiting for the test to end it."""
         return [machine for machine in self.up() if os.path.exists(machine.root + "/run/end")]
 
     def await_run(self):
@@ -189,8 +189,8 @@ class World:
         self.settle()
 
     def settle(self, pausing=()):
-        """Waits until all machines serve, and each job of cron has ended, waits for a lock, runs, or is on
-        one of the machines that pause between attempts."""
+        """Waits until all machines serve requests, and every cron job has exited, is waiting for a lock, or is running
+        its script. On each machine in `pausing`, one job is expected to sleep between two attempts."""
         def is_settled(machine):
             lines = [line.split() for line in machine.node.cat(".lockfs", "locks").splitlines()]
             holds, waits = (sum(line[0] == what and machine.name in line for line in lines)
@@ -212,15 +212,15 @@ class World:
         time.sleep(max(0, self.changed_s + METRICS_FRESH_S - time.monotonic()))
 
         def of(machine):
-            # A busy machine may answer late, or be between two leaders.
+            # A scrape may time out on a busy machine, or happen during an election.
             text = t.outcome(machine.node.shared_agent().scrape)
             return "\nlockfs_serving 1\n" in text and text
 
-        self.scrapes[self.now] = {machine.name: must(lambda: of(machine), "a scrape") for machine in self.up()}
+        self.scrapes[self.now] = {machine.name: must(lambda: of(machine), "a scrape succeeds") for machine in self.up()}
 
     def series(self, names):
-        """What was scraped of the metrics whose names match, as the input of promtool, whose clock begins at 0.
-        Nothing happens between two stops of the clock, so a scrape stands for all up to the next."""
+        """Returns the scraped metrics that match `names`, as input series for promtool, whose clock starts at 0.
+        Nothing happens between two stops of the clock, so each scrape is repeated until the next one."""
         found = {}
         slots = range(self.begin, self.now + 1, SCRAPE_S)
         for slot, unix_s in enumerate(slots):

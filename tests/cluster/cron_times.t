@@ -12,11 +12,11 @@ import subprocess
 import cron_machines as m
 from cluster_test import t
 
-# For the days on which the clock is changed. cron takes ten seconds for each skipped minute that has jobs, so with six such
-# minutes it would start the last job after the due minute.
+# Expressions for the days on which daylight saving time begins or ends. cron spends ten seconds on each skipped minute
+# that has jobs, so with six such minutes it would start the last job a minute late.
 TIMES = ["0 3 * * *", "30 2 * * *", "0 2 * * *", "59 1 * * *", "15,45 1-3 * * *", "0 0-23/2 * * *", "0 */2 * * *",
          "*/20 2 * * *", "30 * * * *", "15-45/15 2 * * 7", "*/90 0-3 * * *", "@hourly", "@daily", "30 0,23 * * *"]
-# For the turn of a month.
+# Expressions for the days around the end of a month.
 DATES = ["0 3 * * 1-5", "0 4 13 * 5", "0 4 1,15 * mon", "0 4 */2 * 1", "0 4 1-31/2 * 1", "0 4 1 * */2", "0 4 1-31 * 1",
          "0 4 *,1 * 1", "0 4 1,* * 1", "0 4 * * 7", "0 4 * * 5-7", "0 4 * * 1-7/3", "0 4 * FEB Mon-Wed,sat", "0 4 29 2 *",
          "0 4 31 2 fri", "0 4 */10 */2 *", "05 04 * jan-feb *", "@weekly", "@monthly", "@midnight"]

@@ -15,7 +15,7 @@ from cluster_test import t
 import documents
 
 ALERTS = t.REPOSITORY + "/examples/monitoring/alerts.yml"
-# When cron starts the job on web3, it is the evening before for the others.
+# When it is time for the job in web3's zone, it is still the previous evening in Berlin.
 ZONES = {"web1": "Europe/Berlin", "web2": "Europe/Berlin", "web3": "Asia/Tokyo"}
 # These machines have lockfs in /usr/local/bin, and not where the package puts it.
 CRONTAB = "PATH=/usr/local/bin:/usr/bin\n" + documents.only_block("README.md", "crontab") + \
@@ -41,8 +41,8 @@ RUNS = [
     ("Wed 17:00", "web2", "Wed 17:10", "exit", 0),
     ("Fri 03:00", "web1", "Fri 03:10", "exit", 0),
 ]
-# When alerts fire: name, label, its value, from, until. None does for the 25 hours from Saturday to
-# Sunday, or for Sunday's long run.
+# The expected alerts: name, label, label value, start and end. Neither the 25 hours between Saturday's and Sunday's
+# runs nor Sunday's long run may cause one.
 FIRING = [
     ("LockfsJobOverdue", "path", "/nightly.lock", "Mon 03:15", "Tue 03:20"),
     ("LockfsJobOverdue", "path", "/nightly.lock", "Wed 15:10", "Wed 17:00"),
@@ -136,7 +136,7 @@ def live(world):
 
 
 def what_happened(world):
-    """Checks the runs by the records of the scripts and by the mails of cron."""
+    """Checks what really ran, using the scripts' own records and cron's mail."""
     began = [line.split() for line in t.cat(world.shared + "/nightly").splitlines()]
     t.same([(world.text(int(unix_s)), name) for unix_s, name in began], [run[:2] for run in RUNS],
            "the nightly job ran once a day or twice after a failure, and never for the date of Tokyo")
@@ -145,43 +145,44 @@ def what_happened(world):
            [("Mon 19:00", "web3"), ("Wed 17:00", "web1"), ("Wed 17:00", "web2")], "cron mailed only of used-up attempts and of the broken lock")
 
 
-def told_run(world, run, start, stop):
+def reported_run(world, run, start, stop):
     return world.text(run[start] // 1000), run["node"], world.text(run[stop] // 1000), run["end"], run.get("code")
 
 
 def jobs(world):
     texts = {report(machine, "jobs --json nightly.lock") for machine in world.machines}
-    t.same(len(texts), 1, "lockfs jobs tells the same on all machines, whatever their zone")
+    t.same(len(texts), 1, "lockfs jobs reports the same on all machines, whatever their zone")
     job = json.loads(texts.pop())
-    t.same([told_run(world, run, "start", "stop") for run in job["last_runs"]], RUNS, "lockfs jobs tells each run")
+    t.same([reported_run(world, run, "start", "stop") for run in job["last_runs"]], RUNS,
+           "lockfs jobs reports each run")
     t.same([(period["outcome"], (period["period_end"] - period["period_begin"]) / 3600) for period in job["periods"]],
            [("success", 24), ("success", 25), ("failure", 24), ("later_success", 24), ("later_success", 24),
             ("gap", 24), ("success", 24)], "lockfs jobs has a mark for each day, of which one has 25 hours")
     job = json.loads(report(world.machines[0], "jobs --json sync.lock"))
     t.same([run["start"] // 1000 for run in job["last_runs"]], list(map(int, t.cat(world.shared + "/sync").split())),
-           "lockfs jobs tells each run of the job of six hours")
+           "lockfs jobs reports each run of the job of six hours")
     t.same([period["outcome"] for period in job["periods"]], ["success"] * 20 + ["gap"] * 4 + ["success"] * 2,
            "the job of six hours ran once in each period in which a machine was up")
 
 
 def log(world):
     texts = {report(machine, "log --json") for machine in world.machines}
-    t.same(len(texts), 1, "lockfs log tells the same on all machines, although all were down")
+    t.same(len(texts), 1, "lockfs log reports the same on all machines, although all were down")
     events = [json.loads(line) for line in texts.pop().splitlines()]
     t.same(sorted((event["time"] // 1000, event["node"]) for event in events if event["event"] == "restart"),
            [(world.time("Tue 08:00"), "web1"), *((world.time("Fri 01:30"), name) for name in ZONES)],
-           "lockfs log tells when the machines came back")
+           "lockfs log reports when the machines came back")
     events = [event for event in events if event.get("path") == "/nightly.lock"]
-    t.same([told_run(world, event, "since", "time") for event in events if event["event"] == "ran"], RUNS,
-           "lockfs log tells each run")
+    t.same([reported_run(world, event, "since", "time") for event in events if event["event"] == "ran"], RUNS,
+           "lockfs log reports each run")
     t.same([(world.text(event["time"] // 1000), event["event"], event["node"], event.get("cause"), event.get("by_node"))
             for event in events if event["event"] in ("lost", "revoked")],
            [("Tue 03:05", "lost", "web1", "lease", None), ("Wed 17:00", "revoked", "web1", None, "web3"),
-            ("Wed 17:00", "lost", "web1", "forced", None)], "lockfs log tells both losses, and who broke the lock")
+            ("Wed 17:00", "lost", "web1", "forced", None)], "lockfs log reports both losses, and who broke the lock")
 
 
 def alerts(world):
-    """promtool evaluates the rules on what was scraped, and is asked at each moment which alerts fire."""
+    """Has promtool evaluate the alert rules on the scraped metrics, and checks which alerts fire at each scrape."""
     names = "|".join({alert[0] for alert in FIRING})
     checks = [{"eval_time": "%ds" % (now - world.begin),
                "expr": 'count without (job, severity, alertstate) (ALERTS{alertname=~"%s", alertstate="firing"})' % names,

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Both CTDB's own cluster lock helper and the one in examples/ exit when their lock is lost."""
+"""Both CTDB's own cluster lock helper and the one in examples/ exit when their lock is lost. The test plays the part of
+ctdbd."""
 
 import os
 import select
@@ -22,7 +23,7 @@ def _start(*argv):
 
 
 def _has_ended(timeout_s):
-    """ctdbd learns of a loss by the end of the pipe."""
+    """Whether the helper has closed its output, which is how ctdbd learns that the lock is lost."""
     pipe = _helpers[-1].stdout
     return bool(select.select([pipe], [], [], timeout_s)[0]) and pipe.read() == b""
 
@@ -41,7 +42,7 @@ def protocol(one, two):
     t.same(a.start(HELPER, here), "0", "the helper says 0 when it holds the lock")
     t.same(b.start(HELPER, there), "1", "the helper says 1 while another node holds the lock")
     t.same(b.start(OWN_HELPER, there), "1", "CTDB's own helper says 1 while another node holds the lock")
-    t.ok(not a.has_ended(1), "the helper goes on holding")
+    t.ok(not a.has_ended(1), "the helper keeps holding")
     a.terminate()
     t.ok(t.comes_true(lambda: b.start(HELPER, there) == "0"), "SIGTERM releases the lock")
     a.force(here)

@@ -13,7 +13,7 @@ import programs_test as p
 AS_USER = "setpriv --reuid 1000 --regid 1000 --clear-groups "
 PYTHON = "/usr/bin/python3 -c 'import os, sys; from %s as L; l = L(sys.argv[1]); l.acquire(); " \
     "os.system(sys.argv[2]); l.release()' $F \"$WORK\""
-# Each script takes the lockfile $F, works until the machine is cut off, and gives it back.
+# Each script takes the lockfile $F, works until the machine is cut off, and removes it.
 SCRIPTS = {
     "read.lock": 'echo $$ >$F; eval "$WORK"; [ "$(cat $F)" = $$ ]; rm $F',
     "user.lock": AS_USER + """sh -Cec 'echo $$ >$F; eval "$WORK"; rm $F'""",
@@ -43,11 +43,11 @@ def run_scripts(cluster, node, signs):
     for number, name in enumerate(SCRIPTS):
         output = signs / ("%d.out" % number)
         t.wait_until(lambda: "status" in output.read_text(), 60)
-        t.same(output.read_text(), "status 0\n", name + " is removed without a majority")
+        t.same(output.read_text(), "status 0\n", name + " is removed without a quorum")
 
 
 def check_comparison(cluster, node, other, signs):
-    """A script removes its lockfile without a PID only if that still has its text."""
+    """A script checks the contents of its lockfile, which has no PID, before it removes it."""
     script = 'echo me >$F; touch $S/works; until [ -e $S/cut ]; do sleep 0.2; done; ' \
         'exec <$F; touch $S/reads; read -r text; [ $text = me ]; rm $F'
     p.run(node, 'sh -Cec "$SCRIPT" >/dev/null 2>&1 </dev/null &', F=node.path("text.lock"), SCRIPT=script, S=str(signs))
@@ -56,7 +56,7 @@ def check_comparison(cluster, node, other, signs):
     (signs / "cut").touch()
     t.wait_until((signs / "reads").exists, 60)
     t.same(p.run(node, 'timeout 3 cat "$F"', F=node.path("text.lock")).returncode, 124,
-           "a read of a lockfile without a PID waits for a majority, and a signal ends it")
+           "a read of a lockfile without a PID waits for a quorum, and a signal ends it")
     cluster.heal()
     t.ok(t.comes_true(lambda: not os.path.exists(other.path("text.lock"))),
          "the script compares and removes its lockfile after the cut")

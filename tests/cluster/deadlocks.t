@@ -21,7 +21,7 @@ def by_flock(fd):
 
 
 class Ring:
-    """Processes, in turn on each node. Each holds a file, and will want that of the next one."""
+    """A ring of processes, spread over the nodes. Each locks one file, and later requests the next process's file."""
 
     def __init__(self, cluster, length, call):
         self.nodes = [cluster.nodes[i % cluster.count] for i in range(length)]
@@ -34,7 +34,7 @@ class Ring:
         return self.agents[i].plain(self.nodes[i].path("ring-%d" % (file % len(self.agents))))
 
     def want(self, i):
-        """Process `i` asks for the next one's file. It may not wait yet when this returns."""
+        """Makes process `i` request the next process's file. The request may not be queued yet when this returns."""
         self.agents[i].begin(*self.call(self.open(i, i + 1)))
 
     def ready(self):
@@ -69,12 +69,12 @@ def broken(cluster, length, at_once):
     if not at_once:
         t.same(victims, [length - 1], how + "EDEADLK goes to the process that closed the cycle")
     t.ok(t.comes_true(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
-         how + "the other processes go on waiting after EDEADLK")
+         how + "the other processes keep waiting after EDEADLK")
     t.same(ring.unwind(victims[0]), [None] * (length - 1),
            how + "the other processes get their locks when the victim ends")
 
 
-def told(cluster, length):
+def reported(cluster, length):
     ring = Ring(cluster, length, by_flock)
     how = "flock, %d processes: " % length
     for i in range(length):
@@ -88,7 +88,7 @@ def told(cluster, length):
 
 
 class Runs:
-    """Scripts that take their first locks, and go on together."""
+    """Starts scripts that each take their first locks, and then wait at $GATE until all have done so."""
 
     def __init__(self, cluster, name, *scripts):
         self.node, self.gate = cluster.nodes[0], "%s/%s" % (t.base(), name)
@@ -144,7 +144,7 @@ def between_runs(cluster):
 
 
 def _in_order(paths, rounds, seed):
-    """Locks some of the files, always in this order: the names of the errors that it got."""
+    """Repeatedly locks a random subset of the files, always in the same order. Returns the errors that occurred."""
     chosen, errors = random.Random(seed), []
     fds = [os.open(path, t.PLAIN, 0o666) for path in paths]
     for _ in range(rounds):
@@ -161,7 +161,7 @@ def _in_order(paths, rounds, seed):
 t.AGENT_CALLS["in_order"] = _in_order
 
 
-def none_where_there_is_none(cluster, seed):
+def no_false_deadlocks(cluster, seed):
     """Processes that lock in one order never get EDEADLK."""
     agents = [node.agent() for node in cluster for _ in range(3)]
     for i, agent in enumerate(agents):
@@ -179,9 +179,9 @@ def test():
     for length in LENGTHS:
         broken(cluster, length, at_once=False)
         broken(cluster, length, at_once=True)
-        told(cluster, length)
+        reported(cluster, length)
     between_runs(cluster)
-    none_where_there_is_none(cluster, seed)
+    no_false_deadlocks(cluster, seed)
     t.same((cluster.nodes[0].cat("holders"), cluster.nodes[0].cat("waiters")), ("", ""),
            "no holder and no waiter is left after the deadlocks")
 

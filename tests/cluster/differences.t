@@ -1,13 +1,13 @@
 #!/usr/bin/python3 -B
 """
-Lockfiles and removed files differ from a local disk only as lockfs(5) lists it (rules A6, C21, C22).
+Lockfiles and removed files differ from a local disk only in the ways that lockfs(5) lists (rules A6, C21, C22).
 
 Root and an ordinary user, on each of three machines, make random calls in the root and in `files`.
 Where disk_differences.py predicts a refusal, lockfs must refuse. Each other call is repeated on ext4,
 and must have the same result. A run that fails is shortened, and printed.
 
-The seeds are fixed. RUNS=n tries new ones instead, and SEED=n beside it chooses the first. TRACE=file
-repeats the calls that a failure has printed.
+The seeds are fixed. RUNS=n tries n new ones instead, starting at SEED if that is set. TRACE=file replays the calls that
+a failure has printed.
 """
 
 import ast
@@ -37,7 +37,7 @@ FD = d.FDS[0]
 TRY = fcntl.LOCK_EX | fcntl.LOCK_NB
 APPEND_OFFSET = "Offset after O_APPEND"
 
-# These calls meet each difference, whatever the seed.
+# Fixed scenarios, which exercise every difference regardless of the seed.
 SCENES = {
     "a holder is killed": [
         (0, "open", FD, "a.lock", t.CLAIM, 0o666), (1, "unlink", "a.lock"), (0, "put", FD, "{own}\n"),
@@ -82,7 +82,8 @@ SCENES = {
 
 
 def _put(fd, text):
-    """Returns the count, and how far the offset is from the end after an append. That is corrected."""
+    """Writes the text. Returns the byte count and, for an append, the offset's distance from the end, where it then
+    seeks."""
     written = os.write(fd, text.encode())
     appends = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND
     return written, appends and os.lseek(fd, 0, os.SEEK_CUR) - os.lseek(fd, 0, os.SEEK_END)
@@ -102,7 +103,7 @@ def _names():
 
 
 def _look():
-    """All that the process can see by names and descriptors, and which of them are one inode."""
+    """Returns the status and contents of every name and descriptor, including which of them share an inode."""
     seen, inodes = {}, {}
     for one in (*d.FDS, *_names()):
         is_open = one in d.FDS
@@ -120,7 +121,7 @@ d.CALL.update(put=_put, offset=_offset, create=_create, look=_look, names=_names
 
 
 def draw(seed):
-    """Each run has few names and its own mix of calls, so that long chains of events meet on one file."""
+    """Generates the calls of one run. It uses few names and a random mix, so that many calls affect the same file."""
     rng = random.Random(seed)
     pick = rng.choice
     names = pick([["a", "b"], ["a.lock", "a.lock", "b"], ["a.lock", "b.lock"], ["a", "a.lock", "b.lock"],
@@ -182,7 +183,8 @@ class Comparison:
         self.met = collections.Counter()
 
     def start(self, who):
-        """Each process has a session of its own, so that no other one counts as its script."""
+        """Starts a process on lockfs and its twin on the disk. Each has its own session, so that lockfs does not treat
+        two processes as parts of one script."""
         node = self.nodes[MACHINES[who]]
         agents = node.agent(), t.Agent()
         for agent, top in zip(agents, (node.mount, self.model.top)):
@@ -204,7 +206,7 @@ class Comparison:
 
     def step(self, who, name, *args):
         twins, node = self.twins[who], self.nodes[MACHINES[who]]
-        # The disk gets the same bytes, and so the numbers of the processes on lockfs.
+        # Both sides must write the same bytes, so both use the PIDs of the processes on lockfs.
         numbers = {word: self.twins[who - back].process.pid
                    for word, back in (("own", 0), ("remote", 1), ("neighbour", 3))}
         args = [arg.format(host=twins.process.host, **numbers) if isinstance(arg, str) else arg for arg in args]
@@ -217,7 +219,7 @@ class Comparison:
         elif not is_error(self.call_both(twins, call)):
             self.model.apply(call)
         elif call.locks:
-            # A change of a flock that fails has released it.
+            # A failed conversion of a flock releases the old lock.
             twins.on_disk.flock(args[0], fcntl.LOCK_UN)
             self.model.flocks.pop(call.descriptor, None)
         if name in ("exit", "kill", "open", "close"):
@@ -256,21 +258,22 @@ class Comparison:
         return answer
 
     def await_reports(self, node):
-        """A process that opened a file before the end of its creator was reported would count as a holder too."""
+        """Waits until lockfs knows of the holders' exits. Until then, opening a lockfile could make a process a
+        holder."""
         def count():
             return int(re.search(r'_used\{what="lockfile_holders"\} (\d+)', node.cat(".lockfs", "metrics"))[1])
         if not t.comes_true(lambda: count() <= self.model.count_holders(), REPORT_S):
             raise Differs("lockfs remembers %d holders instead of %d" % (count(), self.model.count_holders()))
 
     def compare_lockfiles(self, node):
-        """These are the names that would go with their machine."""
+        """Checks which names lockfs lists as lockfiles, and would therefore remove if their node died."""
         def listed():
             return sorted(row.file for row in node.rows("holders") if row.mode == "lockfile")
         if not t.comes_true(lambda: listed() == self.model.lockfiles(), REPORT_S):
             raise Differs("the lockfiles are %s instead of %s" % (listed(), self.model.lockfiles()))
 
     def remove_all(self):
-        """Each name can be removed on at least one machine when its processes have ended."""
+        """Removes all files. Once the processes have exited, each can be removed on at least one of the nodes."""
         for node in self.nodes:
             d.await_releases(node)
 
@@ -285,9 +288,9 @@ class Comparison:
         self.model.clear()
 
     def run(self, calls):
-        """Returns the calls up to the first that differs, and how it does. None: none differs."""
+        """Makes the calls. Returns None if all results agree, or else the calls so far and the first difference."""
         self.remove_all()
-        # A replay writes the same numbers, and no machine has a process with one of the other's.
+        # Give each machine a fixed, separate range of PIDs, so that a replay writes the same ones.
         for node in self.nodes:
             node.shared_agent().put("/proc/sys/kernel/ns_last_pid", str(5000 + 5000 * node.number))
         self.twins = [self.start(who) for who in range(len(UIDS))]
@@ -333,8 +336,8 @@ def body():
     for path in (top, top + "/files"):
         os.chmod(path, 0o1777)
     cluster = c.Cluster("--ttl", "30")
-    *servers, learner = cluster
-    cluster.start(*servers)
+    *members, learner = cluster
+    cluster.start(*members)
     cluster.wait_ready(learner.start("--join", cluster.join_token("--learner")))
     comparison = Comparison(top, cluster.nodes)
     if "TRACE" in os.environ:
@@ -348,7 +351,7 @@ def body():
         if not comparison.check(draw(seed), "seed %d" % seed, SHORTEN_S):
             break
     t.note(repr(dict(comparison.met)))
-    t.same(set(comparison.met), {title for title, _ in differences}, "each difference was met")
+    t.same(set(comparison.met), {title for title, _ in differences}, "each difference has occurred")
     c.check_equal(cluster)
 
 

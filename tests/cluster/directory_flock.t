@@ -16,7 +16,7 @@ ROUNDS = int(os.environ.get("ROUNDS") or 1)
 
 # $D is on the disk that all machines share. A second holder would fail to make its directory there.
 INSIDE = 'mkdir "$D/inside" && echo "$0 $(cat "$L/token")" >>"$D/grants" && rmdir "$D/inside"'
-# O_EXCL and a try lose against any waiter. So waiters come in bursts, between which the others get their turn.
+# O_EXCL and a non-blocking flock always lose against waiters. So the waiters run in bursts, to give those a chance.
 BURST = "[ $(($(wc -l <$D/grants) % 16)) -gt 2 ] || "
 WAYS = {
     "command": BURST + 'flock "$L" sh -c "$INSIDE" command',
@@ -51,7 +51,8 @@ def contention(cluster):
         await_grants(lambda granted: len(granted) >= wanted)
     await_grants(lambda granted: len(dict(granted)) == len(WAYS) - 1)
     t.put(shared + "/stop", "", t.PLAIN)
-    t.same([loop.wait(120) for loop in loops], [0] * len(loops), "no second holder and no error, also across live restarts")
+    t.same([loop.wait(120) for loop in loops], [0] * len(loops),
+           "no second holder and no error, even across live restarts")
     said = "".join(t.cat(shared + "/" + name) for name in os.listdir(shared) if "." in name)
     t.same(said, "", "no program has complained")
     tokens = [int(token) for _, token in grants()]
@@ -60,7 +61,8 @@ def contention(cluster):
 
 
 def made_again(a, b):
-    """The kernel of b has cached the name. If finding that out takes its one repetition of the open, that fails."""
+    """Recreates a lock whose name b's kernel has cached. The kernel retries an open only once, so the first flock may
+    fail if discovering the stale entry uses up that retry."""
     a.shared_agent().mkdir(a.path("again"))
     t.same(b.shared_agent().shell("flock %s sleep 1.2; ls %s" % (b.path("again"), b.path("again"))).returncode, 0, "a lock is used")
     t.eventually(a.shared_agent().rmdir, a.path("again"))

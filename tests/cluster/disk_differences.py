@@ -1,8 +1,8 @@
 """Predicts when lockfs refuses a call that a local disk allows. There is one predicate for each such difference in
 lockfs(5).
 
-The predicates never ask lockfs. They see the files on the disk, and a model that follows the calls
-that have succeeded, by rules C21 and C22.
+The predicates never query lockfs. They use only the files on the disk, and a model that applies rules C21 and C22 to
+each successful call.
 """
 
 import collections
@@ -20,7 +20,7 @@ LOCKFILE_BYTES = 1024
 EMPTY_S = 5
 BARE_NAME = "lock"
 
-# A predicate returns one of these, or something false if lockfs must do what the disk does.
+# A predicate returns one of these if lockfs refuses the call, or a false value if it must behave like the disk.
 MUST = True
 MAY = "may"  # It depends on the time, or on the kernel's cache.
 NOT_FOR_LONG = "not for long"  # A process has ended, which its machine may not have reported yet.
@@ -38,7 +38,8 @@ class Process:
 
 @dataclasses.dataclass
 class Holder:
-    """Who created a lockfile or wrote its PID into it. This is remembered after the name has become ordinary."""
+    """The process that created a lockfile or wrote its PID into it. The model keeps this record even after the file has
+    stopped being a lockfile."""
     process: Process
     file: "File"
     made_s: float
@@ -46,8 +47,8 @@ class Holder:
     has_lockfile: bool = True
     is_by_subshell: bool = False
     is_plain: bool = False  # the file was not created exclusively, and so must contain only the PID
-    awaits_pid: bool = False  # it has no lockfile until its PID is written
-    earlier_locks: set = dataclasses.field(default_factory=set)  # of its machine, when the PID was written
+    awaits_pid: bool = False  # the file becomes a lockfile only when a PID is written
+    earlier_locks: set = dataclasses.field(default_factory=set)  # the flocks on its machine when the PID was written
 
 
 @dataclasses.dataclass(eq=False)
@@ -64,8 +65,8 @@ def _is_bare(path):
     return os.path.basename(path) == BARE_NAME
 
 
-def _names(text, process, is_plain=False, host=None):
-    """Whether the text has the PID of the process in a form that counts. `host` is a regular expression."""
+def _mentions_pid(text, process, is_plain=False, host=None):
+    """Whether the text contains the process's PID in a form that lockfs recognizes. `host` is a regular expression."""
     if is_plain:
         return text.strip() == str(process.pid)
     before = r"^\s*|(?<![a-z])pid[ :=]*|^\s*%s[\s:]+" % (host or re.escape(process.host))
@@ -73,7 +74,7 @@ def _names(text, process, is_plain=False, host=None):
 
 
 class File:
-    """An inode of the disk. It is kept open, so that no other one gets its number."""
+    """An inode on the disk. It is kept open, so that its number is not reused."""
 
     def __init__(self, path):
         self.fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
@@ -99,10 +100,10 @@ class Call:
         self.began_s = time.monotonic()
         self.descriptor = (process, args[0]) if args else None
         self.file = model.descriptors.get(self.descriptor)
-        self.made = None  # the name that it gives to a file
-        self.removed = []  # the names that it takes from their files
+        self.made = None  # the name that the call creates
+        self.removed = []  # the names that the call removes or replaces
         self.replaced = model.file(args[1]) if name == "rename" else None
-        self.size = None  # to which it truncates
+        self.size = None  # the new size, if the call truncates
         self.is_exclusive = name in ("link", "symlink", "noclobber") or name == "open" and args[2] & os.O_EXCL
         if name == "open":
             self.is_exclusive = self.is_exclusive and args[2] & os.O_CREAT
@@ -131,7 +132,8 @@ class Call:
                          not self.file.was_locked and not _must_stay(self.file))
 
     def _text_after(self, offset):
-        """A number at the start counts as the whole text, since the writer may cut off the rest afterwards."""
+        """Returns the file's text after the call. A number written at offset 0 counts as the whole text, since the
+        writer may truncate the rest afterwards."""
         old, data = self.file.text(), self.args[1]
         if self.name == "rename":
             return old
@@ -151,12 +153,13 @@ class Model:
         self.flocks = {}  # LOCK_SH or LOCK_EX of each (process, descriptor)
         self.former_names = {}  # the File that was removed from each name of the root
         self.holders = {}  # by path
-        # For each name for a lockfile, oldest first: whether it was created exclusively and has had a PID.
+        # For each path that is named like a lockfile, oldest first: whether it was created exclusively and has had a
+        # PID.
         self.was_exclusive = {}
         self.losses = []  # (path, Holder)
 
     def clear(self):
-        """Follows the removal of all files. The end of a loser may still be unreported then."""
+        """Forgets all files. `losses` is kept, since the exit of a former holder may not have been reported yet."""
         for file in self.files.values():
             os.close(file.fd)
         for table in (self.files, self.descriptors, self.flocks, self.former_names, self.holders, self.was_exclusive):
@@ -178,7 +181,8 @@ class Model:
         return [path for path in self.holders if self.file(path) is file]
 
     def lockfiles(self):
-        """Those that are listed as such. One that its holder has locked is listed as a claim."""
+        """Returns the paths that lockfs should list as lockfiles. One that its holder has flocked is listed as a
+        claim."""
         return sorted(path for path, holder in self.holders.items()
                       if holder.has_lockfile and not self._is_locked_by_holder(path, holder))
 
@@ -188,15 +192,16 @@ class Model:
             for one in self.claims(holder.file.lock))
 
     def _contains_pid(self, path):
-        """The host name is checked only when a process becomes the holder."""
+        """Whether the file still has its holder's PID. Any host name will do, since only a new holder's is checked."""
         holder = self.holders[path]
-        return holder.has_written_pid and _names(self.file(path).text(), holder.process, holder.is_plain, r"[\w.-]+")
+        return (holder.has_written_pid and
+                _mentions_pid(self.file(path).text(), holder.process, holder.is_plain, r"[\w.-]+"))
 
     def has_pid(self, path):
         return self._contains_pid(path) or self.holders[path].has_written_pid and not self.file(path).text()
 
     def is_alive(self, holder):
-        """Whoever has a lockfile without a PID open on its machine is a holder too."""
+        """Whether the holder is alive. Without a PID, any process on its machine that has the file open also counts."""
         return holder.process.is_alive or not holder.has_written_pid and any(
             process.machine == holder.process.machine and file.lock is holder.file.lock
             for (process, _), file in self.descriptors.items())
@@ -221,7 +226,7 @@ class Model:
         holder.earlier_locks = {one for one in self.flocks if one[0].machine == holder.process.machine}
 
     def apply(self, call):
-        """Follows a call that has succeeded on the disk."""
+        """Updates the model after a call has succeeded on the disk."""
         process = call.process
         file = self.file(call.made) if call.made else call.file
         if not process.is_alive:
@@ -265,7 +270,8 @@ class Model:
         return len(self.holders) + len(self.losses)
 
     def forget_ended(self):
-        """Only a lockfile with a PID outlives its holder. Returns whether any holder was forgotten."""
+        """Forgets holders that have exited, unless they left a lockfile with a PID. Returns whether any was
+        forgotten."""
         count = self.count_holders()
         self.holders = {path: holder for path, holder in self.holders.items()
                         if self.is_alive(holder) or holder.has_lockfile and self.has_pid(path)}
@@ -299,14 +305,14 @@ class Model:
             removed.lock.is_superseded = True
 
     def _forget_losses(self, path, process):
-        """A process that takes a name again knows of its loss. Each subshell is another process."""
+        """Forgets that the process lost this lockfile, since it is taking it again. Losses of subshells remain."""
         self.losses = [(lost, loser) for lost, loser in self.losses
                        if lost != path or loser.process is not process or loser.is_by_subshell]
 
     def _make_lockfile(self, call, file):
         process, path = call.process, call.made
         holder = self.holders[path] = Holder(process, file, time.monotonic(),
-                                             _names(file.text(), process) and not _must_stay(file))
+                                             _mentions_pid(file.text(), process) and not _must_stay(file))
         self.was_exclusive[path] = holder.has_written_pid
         holder.is_by_subshell = call.name == "noclobber" and not holder.has_written_pid
         self._note_locks(holder)
@@ -320,9 +326,10 @@ class Model:
         self._review(path, holder)
 
     def takes(self, call, path):
-        """Whether a write or rename puts the caller's PID under that name, and not only for information."""
+        """Whether a write or rename takes the lockfile `path` by storing the caller's PID. If the caller holds a flock,
+        the PID is only informational."""
         return (call.may_take and _is_lockfile_name(path) and
-                _names(call.text, call.process, not self.was_exclusive.get(path)) and
+                _mentions_pid(call.text, call.process, not self.was_exclusive.get(path)) and
                 not any(process is call.process for process, _ in self.flocks))
 
     def _take(self, call, path):
@@ -342,13 +349,13 @@ class Model:
         """A holder keeps its lockfile if it renames another file with its PID to that name."""
         holder = call.may_take and call.holders.get(call.made)
         return (holder and holder.has_lockfile and holder.has_written_pid and holder.process is call.process and
-                _names(call.text, call.process, holder.is_plain) and holder)
+                _mentions_pid(call.text, call.process, holder.is_plain) and holder)
 
     def _has_lockfile(self, path):
         return path in self.holders and self.holders[path].has_lockfile
 
     def name_to_take(self, file):
-        """A write takes only one of a file's names: that which is a lockfile, or else the oldest."""
+        """Returns the one name of the file that a write can take: the one that is a lockfile, or else the oldest."""
         names = [path for path in self.was_exclusive if self.file(path) is file]
         return max(names, key=self._has_lockfile, default=None)
 
@@ -367,7 +374,7 @@ class Model:
                 is_new = (not self._contains_pid(path) or not holder.process.is_alive or
                           takes and process is not holder.process)
                 if (is_new and process.is_alive and writer.uid in (0, process.uid) and
-                        _names(call.text, process) and _names(file.text(), process, holder.is_plain)):
+                        _mentions_pid(call.text, process) and _mentions_pid(file.text(), process, holder.is_plain)):
                     self._set_holder(path, process)
                     break
             self._review(path, holder)
@@ -395,10 +402,10 @@ def _must_stay(file):
 
 
 def _while_all_live(model, cases):
-    """The verdict for reasons of which each lasts as long as all its holders."""
+    """Returns the verdict for `cases`. Each is a list of holders, and causes a refusal while all of them are alive."""
     if any(all(one.process.is_alive for one in holders) for holders in cases):
         return MUST
-    # A file may have been opened only after its holder's end was reported.
+    # Another process has the file open, but may have opened it only after the holder's exit was reported.
     return MAY if any(all(map(model.is_alive, holders)) for holders in cases) else cases and NOT_FOR_LONG
 
 
@@ -444,7 +451,7 @@ def lost_lockfile(model, call):
 
 def removed_lockfile(_, call):
     return bool(call.may_take and call.file.had_lockfile_name and not os.fstat(call.file.fd).st_nlink and
-                _names(call.text, call.process))
+                _mentions_pid(call.text, call.process))
 
 
 def inherited_lock(model, call):
@@ -478,8 +485,8 @@ def learner(model, call):
     if call.name == "unlink":
         return is_held and ("/" in paths[0] or os.fstat(call.file.fd).st_nlink > 1)
     names = [path for file in files for path in model.names_of(file)]
-    signed = _has_pid(model, call, names)
-    verdict = call.name == "rename" and is_held or signed is MUST or _is_young(model, call, names) or signed
+    with_pid = _has_pid(model, call, names)
+    verdict = call.name == "rename" and is_held or with_pid is MUST or _is_young(model, call, names) or with_pid
     return MAY if verdict is MUST and not call.made else verdict
 
 

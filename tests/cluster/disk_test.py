@@ -35,21 +35,21 @@ def _is_directory(fd):
 def _open(fd, path, flags, mode):
     opened = os.open(path, flags, mode)
     os.dup2(opened, fd)
-    # Closing the first descriptor would end the process's fcntl locks each time.
-    _close_twin(fd)
-    _twins[fd] = opened
+    # Keep the original descriptor open too, because closing it would release the process's fcntl locks.
+    _close_original(fd)
+    _originals[fd] = opened
 
 
-_twins = {}
+_originals = {}
 
 
-def _close_twin(fd):
-    if fd in _twins:
-        os.close(_twins.pop(fd))
+def _close_original(fd):
+    if fd in _originals:
+        os.close(_originals.pop(fd))
 
 
 def _close(fd):
-    _close_twin(fd)
+    _close_original(fd)
     os.close(fd)
 
 
@@ -57,7 +57,7 @@ def _write(fd, size, salt):
     written = os.write(fd, random.Random(salt).randbytes(size))
     if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND:
         os.lseek(fd, 0, os.SEEK_END)
-    if os.fstat(fd).st_size > 40000:  # the limit of 64 KiB is not compared
+    if os.fstat(fd).st_size > 40000:  # stay below 64 KiB, so that no size limit is reached
         os.ftruncate(fd, 10)
         os.lseek(fd, 0, os.SEEK_SET)
     return written
@@ -72,7 +72,7 @@ def _fcntl(fd, command, kind, start, length):
 
 
 def _in_child(name, *args):
-    """The child of a fork shares open files, but no fcntl locks."""
+    """Makes the call in a forked child, which shares the open files but not the fcntl locks."""
     read_end, write_end = os.pipe()
     pid = os.fork()
     if pid == 0:
@@ -104,7 +104,8 @@ CALL = {
 
 
 def _call(name, args):
-    """The answer, and for a status which of the process's open files are that inode."""
+    """Makes a call and returns its result. Inode numbers differ between file systems, so the number in a stat result is
+    replaced by the list of open descriptors that refer to that inode."""
     answer = t.outcome(CALL[name], *args)
     if isinstance(answer, Status):
         same = [fd for fd in FDS if t.outcome(lambda: os.fstat(fd).st_ino) == answer.ino]
@@ -133,12 +134,12 @@ def become_nobody(agent):
 
 
 def await_releases(node):
-    """Linux does not wait for the release at a close, but any change of that node is ordered behind it."""
+    """Waits for the releases of closed files. close(2) does not, but the node's next change is ordered after them."""
     node.shared_agent().utime(node.path("files"))
 
 
 def shorten(calls, fails):
-    """Leaves out ever smaller parts, as long as the rest fails."""
+    """Minimizes a failing sequence of calls, by removing ever smaller chunks while it still fails."""
     size = len(calls) // 2
     while size:
         for start in reversed(range(0, len(calls) - 1, size)):

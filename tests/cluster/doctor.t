@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`lockfs doctor` finds real faults of one machine and of a cluster."""
+"""Causes real faults on one machine and in a cluster, and checks that `lockfs doctor` reports each of them."""
 
 import json
 import os
@@ -47,13 +47,13 @@ def wait_until_away(node, *others):
 
 
 def healthy(node):
-    # The machine of the test may be a virtual one without a hardware clock.
+    # Fake a hardware clock, since the test may run in a virtual machine that has none.
     node.init.run("sh", "-c", "mount -t tmpfs tmpfs /sys/class && mkdir -p /sys/class/rtc/rtc0 && "
                   "date +%s >/sys/class/rtc/rtc0/since_epoch")
 
     def is_quiet():
         code, said = doctor_on(node)
-        # The disk of the test may really be slow, or be that of a container.
+        # Ignore the verdict on the disk, which may really be slow or belong to a container.
         others = re.findall(r"^(?!disk)\w+ +(\w+)", said, re.M)
         return others == ["ok"] * 8 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
     t.ok(t.comes_true(is_quiet), "on %s of a healthy cluster all is ok, with status 0" % node.name)
@@ -61,7 +61,7 @@ def healthy(node):
 
 
 def second_check(node, *actions):
-    """What the doctor says if the actions happen between its two checks."""
+    """Runs the actions between the doctor's first and second check, and returns its output."""
     output = t.base() + "/doctor.out"
     t.put(output, "", t.PLAIN | os.O_TRUNC)
     process = c.Process(node.init, [t.BUILD + "/lockfs", "doctor", node.mount], output, {})
@@ -91,7 +91,7 @@ def voter_is_late(node, late):
 
     said = second_check(node, late.thaw, lambda: healthy(node))
     t.same(re.findall(r"^ports +(\w+)", said, re.M), ["ok"],
-           "a voter that answers when the doctor checks again is no fault")
+           "a voter that answers when the doctor checks again is not a fault")
 
 
 def of_a_cluster():
@@ -106,7 +106,7 @@ def of_a_cluster():
     voter_is_late(leader, other)
 
     set_clock(one, 3600)
-    for node, where in ((leader, "with a date that is ahead"), (one, "on the machine whose date is ahead")):
+    for node, where in ((leader, "with a clock that is ahead"), (one, "on the machine whose clock is ahead")):
         finds_on(node, where, r"^clocks +FAULT +the clock of %s is more than" % one.name)
     code, said = one.shared_agent().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
                                                      one.path("job"), "true"])

@@ -16,14 +16,14 @@ WAIT_MAX_S = 7
 
 
 def _in_the_way(fd):
-    """F_GETLK of a write lock of the whole file: the type and the pid that it names."""
+    """Asks F_GETLK about a write lock on the whole file. Returns the type and PID of the conflicting lock."""
     asked = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
     kind, _, _, _, pid = struct.unpack("hhqqi4x", fcntl.fcntl(fd, fcntl.F_GETLK, asked))
     return kind, pid
 
 
 def _take_in_turn(take, give_back):
-    """Takes and gives back for as long as the process lives. Each is a call of `os`: its name, arguments."""
+    """Acquires and releases a name forever. Both arguments are the name of a function in `os`, and its arguments."""
     while True:
         taken = t.outcome(getattr(os, take[0]), *take[1:])
         if isinstance(taken, str):
@@ -32,7 +32,7 @@ def _take_in_turn(take, give_back):
 
 
 def _outcomes(count, name, *args):
-    """How often each errno came of a call, which is made that often."""
+    """Makes a call `count` times, and returns how often each errno occurred."""
     found = collections.Counter()
     for _ in range(count):
         result = t.outcome(getattr(os, name), *args)
@@ -47,7 +47,7 @@ t.AGENT_CALLS.update(in_the_way=_in_the_way, take_in_turn=_take_in_turn, outcome
 
 
 def held(one, two):
-    """EEXIST, EWOULDBLOCK, EAGAIN, EBUSY, EPERM."""
+    """Calls on a lock that another node holds fail with EEXIST, EAGAIN, EBUSY or EPERM."""
     a, b = one.agent(), two.agent()
     a.mkdir(one.path("job"))
     here, there = one.path("job", "x"), two.path("job", "x")
@@ -64,7 +64,7 @@ def held(one, two):
     t.same(a.token_of(fd), int(two.cat("job", "token")), "the fcntl lock outlasts another node's unlink")
     a.close(fd)
     fd = a.acquire(here)
-    t.fails("EBUSY", "unlink of what is held by creating", b.unlink, there)
+    t.fails("EBUSY", "unlink of another node's O_EXCL claim", b.unlink, there)
     t.fails("EBUSY", "rename of another node's claim", b.rename, there, two.path("job", "y"))
     t.fails("EPERM", "a write to another node's claim", b.write, other, b"x")
     t.fails("EPERM", "utime of another node's claim", b.utime, there)
@@ -77,7 +77,7 @@ def held(one, two):
 
 
 def lockfiles(one, two):
-    """EBUSY: lockfiles that hold the number of a process on another node."""
+    """Changing a lockfile that contains the PID of a process on another node fails with EBUSY."""
     a, b = one.agent(), two.agent()
     a.mkdir(one.path("files", "errors"))
     a.chdir(one.path("files", "errors"))
@@ -128,7 +128,7 @@ def changes_hands(one, two):
 
 
 def lost(one, two):
-    """ESTALE: revoked from another node."""
+    """A holder's calls fail with ESTALE after another node has revoked its claim."""
     a, b = one.agent(), two.agent()
     fd = a.acquire(one.path("job", "x"))
     a.on_loss(fd, signal.SIGUSR1)
@@ -147,7 +147,7 @@ def lost(one, two):
 
 
 def waits_for_long(one, two):
-    """ENOLCK, where the kernel would end the mount for a request that is too old."""
+    """A long wait fails with ENOLCK before the kernel's request timeout would abort the mount."""
     a, b, c = two.agent(), one.agent(), one.agent()
     state = one.state()
     t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]),
@@ -173,7 +173,7 @@ def waits_for_long(one, two):
 
 
 def stops(one, two):
-    """ENOLCK on a node that drains, and on no other."""
+    """New locks fail with ENOLCK on a node that is draining, but not on other nodes."""
     a, b = one.agent(), one.agent()
     fd, _ = c.acquires_within(a, one.path("job", "x"), 10)  # the last holder died a moment ago
     one.begin_drain()
@@ -194,7 +194,7 @@ def unknown(cluster):
     result = agent.shell("'%s/lockfs' set '%s' delay=1" % (t.BUILD, leader.path("changed")))
     cluster.heal()
     cluster.wait_ready()
-    t.same(result.returncode, 69, "lockfs set without a majority exits with 69")
+    t.same(result.returncode, 69, "lockfs set without a quorum exits with 69")
     done = leader.cat("changed", ".delay") == "1\n"
     t.ok("may still" in result.stderr or not done,
          "lockfs set warns that a change which timed out may still take effect")
@@ -204,7 +204,7 @@ def unknown(cluster):
 def test():
     cluster = c.Cluster(always=("--drain-timeout", "60"))
     one, two, _ = cluster
-    # As if this were the setting of its kernel, which the test leaves alone.
+    # Fake the sysctl for one node, so that the real kernel setting stays unchanged.
     with open(t.base() + "/timeout", "w") as file:
         file.write("%d\n" % (2 * WAIT_MAX_S))
     one.init.run("mount", "--bind", file.name, "/proc/sys/fs/fuse/max_request_timeout")

@@ -3,8 +3,8 @@ Commands that users run, and the locks that they expect to find. round_trips.t c
 of these commands, and tests/bench/bench_distance and bench_far time them.
 
 Each is a line for bash, in which $M is the mount, $LOCKFS is the program, and $PLACE is "follower" or
-"learner". A release takes effect a little after its command has ended, so the commands that fail on
-a held lock have a lock for each place.
+"learner". A release takes effect shortly after its command has exited, so commands that would fail on a held lock use a
+separate lock for each $PLACE.
 """
 
 FLOCK = "flock a/b/x true"
@@ -38,6 +38,6 @@ PREPARE = " && ".join(["mkdir -p $M/{a/b,dir-follower,dir-learner,held,many,ten/
                        "for PLACE in follower learner; do %s || exit; done" % LINES[ONCE_PER]])
 HELD = ["held/x", *("many/%d" % number for number in range(100))]
 
-# The kernel trusts a name for one second, and a read lease ends sooner. After this pause a command
-# finds nothing cached, as is the case for a job of cron.
+# The kernel caches a name for one second, and a read lease is shorter. After this pause, a command finds nothing
+# cached, just as a cron job would.
 PAUSE_S = 1.2

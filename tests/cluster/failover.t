@@ -27,7 +27,7 @@ def holder_killed(cluster):
     t.ok(isinstance(got, int), "the holder's daemon is killed: another node gets the lock")
     t.ok(took <= c.FAILOVER_S * t.SLOW,
          "the lock of a killed daemon is free after %.2f s, at most %g" % (took, c.FAILOVER_S))
-    # A lease is renewed at a third of it.
+    # A lease is renewed ten times per TTL, so more than half of it was left at the kill.
     t.ok(took >= c.TTL_S / 2, "the lock of a killed daemon is not granted before its lease has run out")
     t.ok(b.token_of(got) > number, "the holder after a killed daemon gets a larger token")
     t.same(t.outcome(waiter.finish), None, "a flock waiter gets the lock of a killed daemon")
@@ -63,7 +63,7 @@ def leader_killed(cluster):
     t.ok(last > max(numbers), "the new leader grants larger tokens")
     new = cluster.leader(*nodes)
     t.ok(new in nodes, "another node becomes the leader")
-    # Whoever was to lose its lease by this has lost it then.
+    # Wait until any lease that was not renewed after the leader's death would have expired.
     t.wait_until(lambda: time.monotonic() > began + 2 * c.TTL_S)
     t.same([c.token_or_errno(agent, fd) for agent, fd in zip(agents, fds)], numbers,
            "no claim is lost two TTLs after the leader's death")
@@ -71,7 +71,7 @@ def leader_killed(cluster):
         t.same(sorted(int(row.token) for row in node.rows(t.UNLIMITED, "holders")
                       if row.file.startswith("kept-")), sorted(numbers),
                "node %d lists all claims after the leader's death" % node.number)
-    t.ok(not waiters[1].ready(), "a waiter goes on waiting through the election")
+    t.ok(not waiters[1].ready(), "a waiter keeps waiting through the election")
     waiters[0].flock(fw[0], t.UNLOCK)
     t.same(t.outcome(waiters[1].finish), None, "the new leader grants the lock to the old waiter")
     leader.start()
@@ -84,13 +84,13 @@ def leader_killed(cluster):
 
 @t.without_fencing("the old holder must live to report the answers that it gets")
 def holder_stopped(cluster):
-    """B3: whatever the daemon slept through, no answer says "held" afterwards."""
+    """A daemon that was suspended for longer than its lease never reports the lock as held afterwards (B3)."""
     victim, other = cluster.followers()
     a, b = victim.agent(), other.agent()
     path = ("job", "x")
     fd = a.acquire(victim.path(*path))
     number = a.token_of(fd)
-    # Children have the handle, too: each asks in its own way while the daemon sleeps.
+    # The children inherit the descriptor. Each makes a different call while the daemon is suspended.
     asking = [(a.child(), "token_of", fd), (a.child(), "lease_of", fd), (a.child(), "fstat", fd),
               (a.child(), "write", fd, b"x"), (a.child(), "cat", victim.path("job", "token"))]
     victim.freeze()
@@ -119,11 +119,11 @@ def leader_stopped(cluster):
     """A read that reaches the old leader while it is stopped is not answered from its old state."""
     leader = cluster.leader()
     nodes = cluster.others(leader)
-    a, keeper = leader.agent(), nodes[1].agent()
+    a, other_holder = leader.agent(), nodes[1].agent()
     fd = a.acquire(leader.path("job", "x"))
     number = a.token_of(fd)
-    kept = keeper.acquire(nodes[1].unlimited("kept"))
-    kept_number = keeper.token_of(kept)
+    kept = other_holder.acquire(nodes[1].unlimited("kept"))
+    kept_number = other_holder.token_of(kept)
     lists, asks = leader.agent(), a.child()
     began = time.monotonic()
     leader.freeze()
@@ -138,7 +138,7 @@ def leader_stopped(cluster):
     took = time.monotonic() - began
     t.ok(isinstance(got, int), "the lock of a stopped leader is granted to another node")
     t.ok(took >= c.TTL_S / 2, "the lock of a stopped leader is not granted before its lease has run out: %.2f s" % took)
-    t.same(c.token_or_errno(keeper, kept), kept_number, "other nodes lose no claim while the leader is stopped")
+    t.same(c.token_or_errno(other_holder, kept), kept_number, "other nodes lose no claim while the leader is stopped")
     leader.thaw()
     t.same(t.outcome(asks.finish), "ESTALE", "the holder on a resumed leader gets ESTALE")
     seen = t.outcome(lists.finish)
@@ -146,7 +146,7 @@ def leader_stopped(cluster):
     t.ok(b.token_of(got) > number, "the holder after a stopped leader gets a larger token")
     cluster.wait_ready()
     t.ok("fresh" in leader.ls(t.UNLIMITED), "the resumed leader lists what was claimed meanwhile")
-    for agent in (a, b, keeper, lists, asks):
+    for agent in (a, b, other_holder, lists, asks):
         agent.kill()
 
 
@@ -165,7 +165,7 @@ def one_at_a_time(cluster):
 
 
 def all_at_once(cluster):
-    """All daemons are killed at once, and start again: what ends, what goes on, and nothing twice."""
+    """Kills and restarts all daemons at once. Claims end, lockfiles remain, and no token is granted twice."""
     rng = random.Random(c.seed())
     one = cluster.nodes[0]
     one.make_unlimited()
@@ -176,7 +176,8 @@ def all_at_once(cluster):
         numbers = []
         for agent, node in zip(agents, cluster):
             numbers.append(agent.token_of(agent.acquire(node.unlimited("of-%d" % node.number))))
-            # The next daemon kills the holder of a claim, and its lockfiles would end with it.
+            # Let another process create the lockfile. The next daemon kills the claim's holder, which would remove that
+            # process's lockfiles.
             node.shared_agent().put(node.path(node.name + ".lock"), str(node.shared_agent().pid), t.CLAIM)
         waiter = one.agent()
         waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Machines that are far apart can join and lock, and voters say when the election timeout is too short."""
+"""On a network with high latency, nodes can join and take locks, and voters warn if the election timeout is too
+short."""
 
 import re
 import time
@@ -13,7 +14,7 @@ WARNING = "more than half of --election-ms"
 
 
 def delays_and_cuts():
-    """The slow network of tests delays what it is told to delay, and can be cut like the fast one."""
+    """Checks the test harness: its slow network applies the requested delay, and can be cut like the normal one."""
     cluster = c.Cluster("--election-ms", "2000", "--ttl", "60", "--op-timeout", "2", count=2,
                         slow=True)
     near, far = cluster
@@ -40,7 +41,7 @@ def test_join():
     cluster.set_round_trip(800, far)
     far.spawn("--join", near.member("add", "--learner", "--print-only")[1].strip())
     t.ok(t.comes_true(lambda: "joins the cluster" in near.log_since(), 60),
-         "a machine is taken in whose round trip is longer than the default election timeout")
+         "a node can join although its round trip is longer than the default election timeout")
     t.comes_true(lambda: "has joined" in far.log_since(), 90)
     t.ok("has joined. " in far.log_since() and "NAT" not in far.log_since(),
          "a far machine waits until it has caught up, and does not blame NAT for the delay")

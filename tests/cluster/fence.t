@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
-"""Fencing stops the process trees that have lost a lock or lockfile, and `lockfs status` shows in advance which
-processes that would be."""
+"""Fencing stops the process trees that have lost a lock or lockfile, and no others. Real scripts lose their locks
+through `lockfs break`, a partition, or a stop of the daemon. The test also checks that `lockfs status` shows in advance
+which processes would be stopped."""
 
 import json
 import os
@@ -20,7 +21,7 @@ FCNTL = """python3 -c 'import fcntl, os
 file = open(os.environ["F"], "w")
 fcntl.lockf(file, fcntl.LOCK_EX)
 os.system(os.environ["WORK"])'"""
-# More claims than one page of the daemon's answer has.
+# Takes more claims than fit into one page of the daemon's reply.
 MANY = """python3 -c 'import fcntl, os
 files = [open(os.environ["F"], "w") for _ in range(300)]
 [fcntl.flock(file, fcntl.LOCK_SH) for file in files]
@@ -30,7 +31,7 @@ USER = 65534
 OPTIONS = ("--ttl", str(4 * t.SLOW), *c.QUICK[2:])
 # After PTRACE_TRACEME, no other process can trace this one.
 TRACED = """flock $F python3 -c 'import ctypes, sys; ctypes.CDLL(None).ptrace(0, 0, 0, 0); exec(open(sys.argv[-1]).read())' $WORK"""
-# The process leaves its lock to a child. Then one of the two works.
+# The process takes a lock, forks, and closes its own descriptor. Then either the parent or the child runs $WORK.
 HANDS_ON = """python3 -c 'import fcntl, os, sys, time, _thread
 def lock():
     file = open(os.environ["F"], "a+")
@@ -54,7 +55,7 @@ COPIES = ("mkdir $F.1; echo one >$F.1/file; cp -r $F.1 $F", "mkdir $F.1; cp -a $
 
 
 def tool(node, *args, prefix=()):
-    """Runs in the pid namespace of the node."""
+    """Runs `lockfs` in the node's PID namespace, and returns its output."""
     said = node.shared_agent().code_and_output([*prefix, t.base() + "/tool", *args])[1]
     t.note(said[:1500])
     return said
@@ -80,9 +81,9 @@ def stopped(node, other):
     t.ok(names(job, as_user(NOBODY)), "the holder's user sees the process tree")
     t.same(forecast(node, job.name, as_user(4001)), {"count": 0, "stops": [], "why": "private"},
            "another user does not see the holder")
-    t.same(forecast(other, job.name)["why"], "elsewhere", "another machine refers to the holder's")
+    t.same(forecast(other, job.name)["why"], "elsewhere", "status on another node says that the holder is elsewhere")
     t.same(forecast(node, job.name, ["unshare", "-mpf", "--mount-proc"])["why"], "container",
-           "a container refers to the pid namespace of the daemon")
+           "status in another PID namespace says that it runs in a container")
     for what, name, script in (("fcntl", "files/fcntl", FCNTL), ("the last of many claims", "many", MANY),
                                ("a lockfile with a PID", "files/deep/signed.lock", "mkdir ${F%/*}; " + f.LOCKFILE),
                                ("O_EXCL in a lock", "lock/mine", "mkdir ${F%/*}; set -C; $WORK 9>$F")):
@@ -129,7 +130,7 @@ def forecasts():
 
 
 def is_stopped_before(job, node):
-    """Waits for the job's lock on another node."""
+    """Takes the job's lock on another node, and returns whether the job was already stopped by then."""
     node.agent().flock_file(node.path(job.name), t.EXCLUSIVE)
     return job.state() != "runs"
 
@@ -165,7 +166,7 @@ def check_cut(cluster):
     other = cluster.others(node)[0]
     jobs = [f.Job(node, "flock"), f.Job(node, "files/of-user", uid=USER), f.Job(learner, "on-learner"),
             f.Job(node, "orphan", "exec 9>>$F; flock 9; setsid $WORK &")]
-    heir = f.Job(node, "files/ofd", INHERITS_OFD)
+    ofd_child = f.Job(node, "files/ofd", INHERITS_OFD)
     traced = f.Job(node, "traced", TRACED)
     bystanders = make_bystanders(node)
     terminal = "SHELL=/bin/sh script -qc 'bash --norc -i' /dev/null"
@@ -177,7 +178,7 @@ def check_cut(cluster):
         t.ok(is_stopped_before(job, other), "%s: the holder is paused before another node gets the lock" % job.name)
     t.ok(jobs[0].is_reported("paused"), "the journal names the paused process and its lock")
     t.ok(f.reach_state("ended", traced) and traced.is_reported("killed", "ptrace"), "a holder that cannot be paused is killed")
-    t.ok(f.reach_state("paused", heir), "a child that has inherited an OFD lock is paused")
+    t.ok(f.reach_state("paused", ofd_child), "a child that has inherited an OFD lock is paused")
     during = {name: job.state() for name, job in bystanders.items()}
     worked = [job.worked_at() for job in jobs]
     cluster.heal()
@@ -201,7 +202,8 @@ def check_expired(cluster):
         return next(line for line in lockfs(*words, other.mount).stdout.splitlines() if kept.name in line)
 
     cluster.isolate(node)
-    t.ok(t.comes_true(lambda: "expired, was held by" in line_of("ls"), 60), "lockfs ls marks the claim of a silent node as expired")
+    t.ok(t.comes_true(lambda: "expired, was held by" in line_of("ls"), 60),
+         "lockfs ls marks the claim of an unreachable node as expired")
     t.ok(" expired " in line_of("jobs") and "running" not in line_of("jobs"), "lockfs holders no longer calls its holder running")
     t.ok('"expired": true' in lockfs("ls", "--json", other.mount).stdout, "the JSON has the mark too")
     t.same(lockfs("wait", "-w", "30", other.path(awaited.name)).returncode, 0, "lockfs wait finds an expired lock free")
@@ -261,7 +263,7 @@ def check_lockfile_break(node, other):
     t.ok(f.reach_state("ended", job), "a break kills the holder of a lockfile with a PID")
     t.ok(t.comes_true(lambda: not other.ls("files")), "the other lockfiles of the killed holder go too")
     log = other.shared_agent().shell("%s/lockfs log %s" % (t.BUILD, other.mount)).stdout
-    t.ok("its processes were killed" in log, "lockfs log says why those have gone")
+    t.ok("its processes were killed" in log, "lockfs log says why the other lockfiles were removed")
 
 
 def check_dispatcher(node, other):
@@ -306,7 +308,7 @@ def check_silent(cluster, node, other):
     cluster.isolate(node)
     result = break_lock(other, job.name, "-w 0.2")
     t.ok(result.returncode == 75 and "has not confirmed" in result.stderr and exists(other, job.name),
-         "the lockfile of a silent machine outlasts a break")
+         "the lockfile of an unreachable machine outlasts a break")
     t.same((break_lock(other, job.name, "--dead").returncode, exists(other, job.name)), (0, False),
            "--dead removes that lockfile")
     cluster.heal()
@@ -326,14 +328,14 @@ def check_stop_without_majority(cluster, stopped, node):
     for each in (stopped, node):
         each.process.send_signal(signal.SIGTERM)
         each.wait()
-    t.ok(f.reach_state("ended", *jobs), "a stop without a majority kills the holders")
+    t.ok(f.reach_state("ended", *jobs), "a stop without a quorum kills the holders")
     cluster.start(stopped, node)
     t.ok(t.comes_true(lambda: not exists(node, "files/last.lock") and not exists(node, "files/last.lck")),
          "the next daemon frees the lockfiles of those holders")
 
 
 def of_lockfiles():
-    """A break and a stop kill the jobs of lockfiles first, and the other lockfiles of a killed job go too."""
+    """A break or a stop kills a lockfile's holder before it frees the lockfile. Its other lockfiles are removed too."""
     cluster = f.cluster("--drain-timeout", "0.5", *c.QUICK[2:])
     other = cluster.leader()
     node = cluster.others(other)[0]

@@ -7,7 +7,7 @@ import cluster_test as c
 import fenced_test as f
 from cluster_test import t
 
-MANNERS = {"flock-%d": f.FLOCK, "signed-%d.lock": f.LOCKFILE, "run-%d": "$LOCKFS run $F -- $WORK"}
+SCRIPTS = {"flock-%d": f.FLOCK, "signed-%d.lock": f.LOCKFILE, "run-%d": "$LOCKFS run $F -- $WORK"}
 # Only the process that has locked by fcntl is paused. The loop shares its descriptor, and keeps asking for the token.
 MONITORED = """exec 9>$F
 while sleep 0.5; do $LOCKFS token 9 2>>$N.errors; done &
@@ -30,7 +30,7 @@ def abort(node):
 def check_outages(cluster):
     first, second = cluster.nodes[:2]
     first.make_unlimited()
-    jobs = [f.Job(node, name % node.number, script) for node in cluster for name, script in MANNERS.items()]
+    jobs = [f.Job(node, name % node.number, script) for node in cluster for name, script in SCRIPTS.items()]
     monitored = f.Job(first, "monitored", MONITORED)
     jobs.append(monitored)
     agents, tokens = zip(*map(hold, cluster))

@@ -21,14 +21,15 @@ def is_logged(job):
 
 
 def check_during_pause(cluster):
-    """The first node keeps its job, since the cluster has no majority meanwhile."""
+    """Kills, suspends and replaces daemon processes while holders are paused. The first node's job keeps its lock,
+    because the cluster has no quorum during that time."""
     replaced, killed, stopped, deserted = jobs = [f.Job(node, "on-" + node.name) for node in cluster]
     node = replaced.node
     for one in cluster:
         cluster.isolate(one)
     s.send(node, node.worker(), signal.SIGSTOP)
     t.suspend(deserted.node.process.pid)
-    t.ok(f.reach_state("paused", *jobs), "holders are paused, also if their worker or their supervisor hangs")
+    t.ok(f.reach_state("paused", *jobs), "holders are paused, even if their worker or their supervisor hangs")
     t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
     s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
     s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
@@ -104,7 +105,7 @@ def test():
     lone.thaw()
     check_next_daemon(cluster)
     now = time.monotonic()
-    t.ok(t.comes_true(lambda: job.worked_at() > now), "the only voter's holder outlasts a worker that has stood still")
+    t.ok(t.comes_true(lambda: job.worked_at() > now), "the holder on a single node survives a suspension of its daemon")
     s.send(lone, lone.worker(), signal.SIGSTOP)
     f.give_up_mount(lone)
     t.ok(f.reach_state("ended", job), "a holder is killed when the supervisor gives the mount up")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Fencing on a machine that can start no process, or whose daemon is frozen, and the report of a late pause."""
+"""Tests fencing when the daemon cannot start any process or is frozen, and checks that a late pause is reported."""
 
 import os
 import signal
@@ -49,7 +49,7 @@ def check_reload(node):
 
 
 def check_frozen(cluster, node, other, with_fencer):
-    """Returns the state of a holder at the time when its successor has the lock."""
+    """Freezes the daemon, and returns the state of its holder at the time when another node gets the lock."""
     job = f.Job(node, "late" if with_fencer else "frozen")
     frozen = [node.process.number, node.worker()] + [only_fencer(node)] * with_fencer
     for pid in frozen:

@@ -11,7 +11,7 @@ import sys
 import supervised_test as s
 from cluster_test import t
 
-# $WORK notes its pid and the time in the file $N, twenty times a second.
+# The program $WORK writes its PID and the time to the file $N, twenty times a second.
 WORK = """import os, time
 file = os.open(os.environ["N"], os.O_WRONLY | os.O_CREAT)
 while True:
@@ -33,7 +33,7 @@ def proc(node, *names):
 
 
 def state(node, pid):
-    """"runs", "paused" or "ended"."""
+    """Returns "runs", "paused" or "ended"."""
     letter = t.outcome(t.cat, proc(node, pid, "stat")).rpartition(") ")[2][:1]
     return "paused" if letter == "t" else "runs" if letter in ("R", "S", "D") else "ended"
 
@@ -44,14 +44,14 @@ def fencers(node):
 
 
 def give_up_mount(node):
-    """Makes the supervisor start over with a new mount, as if its time for a stop had run out."""
+    """Makes the supervisor start over with a new mount, by simulating the expiry of its shutdown timeout."""
     before = s.worker_starts(node)
     node.process.send_signal(signal.SIGALRM)
     t.wait_until(lambda: s.worker_starts(node) > before)
 
 
 class Job:
-    """A script in a session of its own, whose $WORK has begun."""
+    """Runs a script in a new session. The constructor returns once the script's $WORK is running."""
 
     def __init__(self, node, name, script=FLOCK, uid=0):
         folder = t.base() + "/jobs"
@@ -90,7 +90,7 @@ def wait_until_saved(job):
 
 
 def reach_state(wanted, *jobs, timeout_s=30):
-    """Whether all these jobs come to have this state."""
+    """Waits until all jobs are in the state `wanted`. Returns False on a timeout."""
     if t.comes_true(lambda: all(job.state() == wanted for job in jobs), timeout_s):
         return True
     t.note(", ".join("%s %s" % (job.name, job.state()) for job in jobs))

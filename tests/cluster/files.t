@@ -38,7 +38,7 @@ def inside(node):
 
 
 def race(a, b, what, make, call, remove, errnos=("ENOENT",), rounds=ROUNDS):
-    """`make`, `call` and `remove` are each the name of a call and its arguments."""
+    """Lets a and b make the same call at once. `make`, `call` and `remove` each hold a function name and arguments."""
     wrong = []
     for number in range(rounds):
         if make:
@@ -97,7 +97,7 @@ def sh(node, script):
 
 
 def _hammer(count):
-    """Opens a name that others make and remove all the time. The errnos that it meets."""
+    """Repeatedly uses a name that other nodes keep creating and removing. Returns the unexpected errnos."""
     errnos = set()
     for _ in range(count):
         fd = t.outcome(os.open, "hammered", CREATE | os.O_TRUNC, 0o666)
@@ -144,7 +144,7 @@ def unlinked(one, two):
 
 def hammering(cluster):
     agents = [inside(node).begin("hammer", 150) for node in cluster]
-    t.same([agent.finish() for agent in agents], [set()] * 3, "no error comes of races for a name")
+    t.same([agent.finish() for agent in agents], [set()] * 3, "races for a name cause no errors")
 
 
 @t.without_fencing("a process writes after its lock was broken")
@@ -163,7 +163,7 @@ def control_files(one, two):
            "lockfs ls and lockfs break work in a file directory")
     t.fails("ESTALE", "writing after the loss", a.write, fd, b"late")
     t.fails("ESTALE", "ftruncate after the loss", a.ftruncate, fd, 0)
-    t.same(sh(two, "$L run d/pid -- cat d/pid").stdout, "2\n", "the loser's calls have left the file unchanged")
+    t.same(sh(two, "$L run d/pid -- cat d/pid").stdout, "2\n", "the former holder's calls have left the file unchanged")
     a.kill()
 
 
@@ -274,7 +274,7 @@ def cut_off(cluster):
     idle = a.open("held", CREATE)
     cluster.isolate(victim)
     b.flock_file("held", fcntl.LOCK_EX)
-    t.same(b.cat("held"), "mine", "the lock of a silent node ends, and its file stays")
+    t.same(b.cat("held"), "mine", "the lock of an unreachable node ends, and its file stays")
     t.fails("ESTALE", "a write by a holder whose node is cut off", a.write, fd, b"late")
     cluster.heal()
     cluster.wait_ready(victim)

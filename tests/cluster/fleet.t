@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""Simulates a year of a fleet in which nobody removes members by hand. Ephemeral nodes come and go, all with one
-join token. The fleet's server machines are stopped and replaced, oldest first, and then a zone is lost. A command
-that holds a lock throughout must never be stopped, and fencing tokens must keep increasing.
+"""Simulates a year of a fleet in which nobody removes members by hand. Ephemeral nodes come and go, all with one join
+token. The servers, which are the permanent nodes that may vote, are stopped and replaced, oldest first. Then a zone is
+lost. A command that holds a lock throughout must never be stopped, and tokens must keep increasing.
 
 Environment: MACHINES, how many ephemeral machines come and go. `make soak-fleet` has 2,000.
 """
@@ -14,14 +14,14 @@ import lockfs_test as t
 MACHINES = int(os.environ.get("MACHINES", 48))
 ZONES = "abc"
 SERVERS = 5
-HOSTS = 4  # on each of them one ephemeral machine lives at a time
+HOSTS = 4  # each runs one ephemeral node at a time
 NAME = "locks.example.com"
 LOCKFS = t.BUILD + "/lockfs"
 
 # The job appends its token while it holds the lock, so the file has the order of the grants.
 JOB = """ "$LOCKFS" run -w 120 "$MOUNT/job" -- sh -c 'echo "$LOCKFS_TOKEN $0" >>"$TOKENS"' """
 
-# Machines $1 to $2, each with a new disk. Every eighth one fails instead of being stopped.
+# Runs the ephemeral nodes $1 to $2 in turn, each with a new data directory. Every eighth is killed instead of stopped.
 MACHINES_OF_A_HOST = """
     for n in $(seq "$1" "$2"); do
         data=$DISKS/$n
@@ -64,7 +64,7 @@ class Fleet:
             node.init.run("mount", "--bind", self.names, "/etc/hosts")
 
     def publish(self):
-        """The name stands for the servers that run."""
+        """Makes the cluster's host name resolve to the running servers."""
         t.put(self.names, "".join("%s %s\n" % (node.address(), NAME) for node in self.servers))
 
     def invite(self, *options):
@@ -97,7 +97,7 @@ class Fleet:
                           "DISKS": t.base(), "TOKENS": self.tokens, "JOIN_TOKEN": self.join_token})
 
     def season(self, count, what, event):
-        """So many machines come and go while the event happens."""
+        """Calls event() while `count` ephemeral nodes join, take a lock and leave."""
         scripts = []
         for number, host in enumerate(self.hosts):
             share = (count + number) // HOSTS
@@ -128,7 +128,7 @@ class Fleet:
         self.settles("only servers that run vote, and the loss of a zone would be survived", "survived")
 
     def lose_zone(self):
-        """It is the zone of the leader."""
+        """Kills all servers in the leader's zone."""
         zone = self.zone[self.cluster.leader(*self.servers).name]
         self.lost = [node for node in self.servers if self.zone[node.name] == zone]
         for node in self.lost:

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A node's disk is full. The other nodes go on, and the node recovers when there is room again."""
+"""Fills the small tmpfs that holds a node's data. The other nodes keep working as long as a quorum has free space, and
+the node recovers when space is freed."""
 
 import concurrent.futures
 import itertools
@@ -12,14 +13,14 @@ import lockfs_test as t
 
 DISK_MIB = 40
 CONTENT = b"c" * 4096
-# More than the log files that are there, or preallocated, can take.
+# Enough writes to overflow the existing and preallocated log files.
 WRITES = 6000
-# Each write waits for two other processes, which takes long on a busy machine.
+# Write concurrently, because each write waits for two other processes, which is slow on a busy machine.
 WRITERS = 20
 
 
 def write_some(path, count):
-    """So many writes of 4 KiB into a claim. The first error, if any, and how many were done."""
+    """Makes `count` writes of 4 KiB to a claim. Returns the first error or None, and the number of completed writes."""
     try:
         fd = os.open(path, t.CLAIM, 0o666)
     except OSError as error:
@@ -41,10 +42,10 @@ def write_all(path, count):
 
 
 def fill(path):
-    """Takes what room there is, and whatever the log gives back, until the file is removed."""
+    """Keeps the disk full, even when the log frees space, until the file is removed."""
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     while os.fstat(fd).st_nlink:
-        for size in (1 << 20, 4096):  # no less: it would not keep up
+        for size in (1 << 20, 4096):  # smaller writes would be too slow
             while t.outcome(os.write, fd, b"f" * size) != "ENOSPC":
                 pass
         time.sleep(0.001)
@@ -60,9 +61,9 @@ t.AGENT_CALLS.update(write_all=write_all, fill=fill, is_full=is_full)
 
 def full(cluster, victim, name):
     others = cluster.others(victim)
-    a, keeper = others[0].agent(), others[1].agent()
-    kept = keeper.acquire(others[1].unlimited("kept"))
-    number = keeper.token_of(kept)
+    a, holder = others[0].agent(), others[1].agent()
+    kept = holder.acquire(others[1].unlimited("kept"))
+    number = holder.token_of(kept)
     own = victim.agent()
     own_fd = own.acquire(victim.unlimited("own"))
     own.on_loss(own_fd, signal.SIGUSR1)  # or it would be paused, and could not close the file
@@ -75,7 +76,7 @@ def full(cluster, victim, name):
     b = others[1].agent()
     fd, took = c.acquires_within(b, others[1].unlimited("more"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), name + ": a node with room grants a lock, after %.2f s" % took)
-    t.same(c.token_or_errno(keeper, kept), number, name + ": a node with room keeps its claim")
+    t.same(c.token_or_errno(holder, kept), number, name + ": a node with room keeps its claim")
     t.ok(victim.is_alive(), name + ": the daemon survives its full disk")
     tool = "%s/lockfs " % t.BUILD
     result = victim.shared_agent().shell(tool + "run -n %s true" % victim.path("refused"))
@@ -96,7 +97,7 @@ def full(cluster, victim, name):
     t.ok(t.comes_true(lambda: victim.state()["applied_index"] >= others[0].state()["commit_index"]
                       or victim.state()["applied_index"] == others[0].state()["applied_index"]),
          name + ": the node catches up when its disk has room again")
-    for agent in (a, b, keeper, own, filler):
+    for agent in (a, b, holder, own, filler):
         agent.kill()
     cluster.wait_ready()
 
@@ -107,11 +108,9 @@ def leads_with(node, state):
 
 
 def all_followers_full(cluster):
-    """
-    A busy machine may cause an election at any time, but a leader without room hands over to the
-    node that has some. That the leader stays and no claim is lost is shown without a real clock, in
-    tests/unit/node/test_node_full_disk.c.
-    """
+    """Fills the disks of both followers. A busy machine may cause an election, but a leader with a full disk hands over
+    to the node that has space. tests/unit/node/test_node_full_disk.c shows, in simulated time, that the leader stays
+    and no claim is lost."""
     leader = cluster.leader()
     followers = cluster.others(leader)
     fillings = [node.agent().begin("fill", node.data + "/filler") for node in followers]
@@ -123,7 +122,8 @@ def all_followers_full(cluster):
         return writer.begin("write_all", leader.unlimited(next(names)), WRITES).finish(200)[0]
 
     def in_the_end(condition):
-        """A follower's log may still have room when a write times out, or get some before the filler."""
+        """Writes until the condition holds. One failed write does not prove that the followers' logs are full, and they
+        may get freed space before fill() does."""
         def attempt():
             if condition():
                 return True

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""`.lockfs/history` is the same on every node and outlasts reboots; losses and breaks are logged."""
+"""`.lockfs/history` records grants, losses, breaks and refusals. It is the same on every node, survives reboots, and
+shows users only what they may see. Losses and breaks also appear in the daemons' logs."""
 
 import json
 import os
@@ -56,9 +57,9 @@ def breaks(one, two, three):
     breaker.force(one.path("db", "x"))
     text = history(three)
     t.ok(has(text, event="granted", path="/db", file="x", token=token, node="node2", uid="0",
-             pid=str(holder.pid), mode="exclusive"), "another node tells who held the lock")
+             pid=str(holder.pid), mode="exclusive"), "another node reports who held the lock")
     t.ok(has(text, event="revoked", token=token, by_node="node1", by_uid="0", by_pid=str(breaker.pid)) and
-         has(text, event="lost", token=token, cause="forced"), "another node tells who broke the lock")
+         has(text, event="lost", token=token, cause="forced"), "another node reports who broke the lock")
     for node in (one, three):
         t.ok(node.wait_for_log("of user 0 on node1 broke it"), "the log of %s has the break" % node.name)
     t.ok(two.wait_for_log("on node1 revoked the claim " + token) and "broke it" not in two.log(),
@@ -66,11 +67,12 @@ def breaks(one, two, three):
     two.agent().put(two.path("a b.pid"), "77", t.CLAIM)
     breaker.break_lockfile(one.mount, one.path("a b.pid"))
     t.ok(has(history(three), event="lockfile_removed", path="/a\\040b.pid", mode="lockfile",
-             node="node2", by_node="node1"), "a broken lockfile is told, with its name escaped")
+             node="node2", by_node="node1"), "a broken lockfile is reported, with its name escaped")
     t.ok(two.wait_for_log("on node2 loses the lockfile: process %d" % breaker.pid), "the log has the lockfile")
     breaker.put(one.path("db", ".limit"), "2")
     t.ok(has(history(two), event="setting", path="/db", setting=".limit", value="2", by_node="node1",
-             by_pid=str(breaker.pid), by_command=t.cat("/proc/self/comm").strip()), "a setting is told with its caller")
+             by_pid=str(breaker.pid), by_command=t.cat("/proc/self/comm").strip()),
+         "a setting is reported with its caller")
 
 
 def sh(node, script):
@@ -82,7 +84,7 @@ def jobs_and_manual_claims(one, two, three):
     sh(one, "lockfs jobs --mount %s --forget job" % one.mount)
     text = history(three)
     t.ok(has(text, event="ran", path="/job", node="node2", end="exit", code="1", command="false", reason="why"),
-         "the end of a run is told")
+         "the end of a run is reported")
     t.ok(has(text, event="forgot", path="/job", by_node="node1", by_uid="0"), "the history names who forgot a job")
     sh(two, "lockfs lock %s --reason freeze --holder ops" % two.path("job"))
     sh(one, "lockfs break " + one.path("job"))
@@ -121,7 +123,7 @@ def refusal_after_removal(one, two):
 
 
 def flood(one, three):
-    """A user breaks his own lockfiles."""
+    """A user floods the log by breaking many of their own lockfiles."""
     def broken_by(uid):
         return three.log().count("of user %d on node1 broke it" % uid)
     before, user = broken_by(0), one.agent()
@@ -139,8 +141,8 @@ def permissions(one, two):
     agent.close(fd)
     text = as_nobody(two, "--clear-groups")
     t.ok(has(text, event="granted", path="/db") and has(text, event="member", member="node3"),
-         "an ordinary user sees the claims of an open lock, and the members")
-    t.ok(not has(text, event="granted", path="/private"), "an ordinary user does not see the claims of a closed lock")
+         "an ordinary user sees the claims of a public lock, and the members")
+    t.ok(not has(text, event="granted", path="/private"), "an ordinary user does not see the claims of a private lock")
     t.ok(has(as_nobody(two, "--groups=%d" % GROUP), event="granted", path="/private"),
          "a member of the group of a lock sees its claims")
     agent.churn(one.path("private", "x"), 1100)
@@ -157,7 +159,7 @@ def reading(one, two):
     t.ok(first + reader.rest(fd) == whole, "a reader of the history goes on at its place after a live restart")
     fd = reader.open(path, os.O_RDWR)
     reader.write(fd, b"after %s\n" % parse(whole)[-1]["seq"].encode())
-    t.same(reader.pread(fd, 4096, 0), b"", "nothing comes behind the last event")
+    t.same(reader.pread(fd, 4096, 0), b"", "a read after the last event returns nothing")
     one.shared_agent().rmdir(one.path("later"))
     t.same([line["event"] for line in parse(reader.pread(fd, 4096, 0).decode())], ["rmdir"],
            "the next read has what another node has done since")
@@ -167,7 +169,7 @@ def reading(one, two):
 
 
 def reboot(cluster, *nodes):
-    """The next daemons cannot prove that the last ones are dead."""
+    """Restarts the daemons as after a reboot: they cannot prove that the previous ones are dead."""
     for node in nodes:
         node.kill()
     for node in nodes:
@@ -185,7 +187,7 @@ def reboots(cluster, one, two, three):
     for node in (one, two, three):
         reboot(cluster, node)
     t.ok(t.comes_true(lambda: has(history(one), event="lost", path="/held", node="node3", cause="lease")),
-         "the claim of a machine that has booted again is told as lost")
+         "the claim of a machine that has booted again is reported as lost")
     for node in (one, three):
         t.ok(node.wait_for_log("on node3 loses the claim"), "the log of %s has that loss" % node.name)
     for node in (one, two, three):
@@ -216,7 +218,7 @@ def test():
     cluster.isolate(learner)
     t.ok(t.comes_true(lambda: history(learner).startswith('{"kind":"stale","age_ms":')) and
          has(history(learner), event="revoked", path="/db"),
-         "a node without a majority tells what it knows, and that this may be old")
+         "a node without a quorum reports what it knows, and that this may be old")
 
 
 t.main(test)

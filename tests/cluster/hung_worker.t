@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The supervisor distinguishes a worker that hangs from one that is only slow or idle."""
+"""The supervisor distinguishes a worker that hangs from one that is only slow or idle. The test makes workers hang with
+SIGSTOP, and with preloaded libraries."""
 
 import os
 import re
@@ -27,7 +28,7 @@ def is_replaced(node):
 
 
 def hung_workers():
-    """The supervisor replaces a worker that hangs before a lock is lost, and leaves all others alone."""
+    """The supervisor replaces a hung worker before any lock is lost, and leaves healthy workers alone."""
     cluster = s.cluster("--ttl", str(TTL_S), environment=lambda _: t.preload("spin"))
     leader, (spinning, idle) = cluster.leader(), cluster.followers()
     leader.make_unlimited()
@@ -52,14 +53,14 @@ def hung_workers():
 
     for pid in frozen_pids:
         s.send(frozen, pid, signal.SIGCONT)
-        time.sleep(0.3)  # the supervisor runs first, and finds the server's step overdue
+        time.sleep(0.3)  # let the supervisor run first, while the worker still looks hung
     t.ok(frozen.shared_agent().shell("df " + frozen.mount).returncode == 0 and s.worker_starts(frozen) == 1,
          "a worker that was stopped together with its supervisor is not killed")
     t.ok(s.worker_starts(idle) == 1 and holds[idle](), "an idle worker is not killed")
 
 
 def slow_entry():
-    """After a worker was killed as hung at an entry, the next one gets the time to apply it (rule C28)."""
+    """After a worker was killed for hanging on a log entry, the next one gets more time to apply it (rule C28)."""
     slow_while = t.base() + "/slow"
     cluster = s.cluster("--ttl", "5", environment=lambda number: {
         **t.preload("slow_name"), "SLOW_NAME": "slow-%d" % number, "SLOW_WHILE": slow_while})

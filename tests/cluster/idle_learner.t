@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""An idle learner costs few bytes on the wire, and is still up to date for its programs."""
+"""An idle learner causes little network traffic, as counted by its interface, and still serves up-to-date reads."""
 
 import time
 
@@ -7,7 +7,7 @@ import cluster_test as c
 import lockfs_test as t
 
 SECONDS = 5
-# With all headers, at the default TTL and heartbeat. A heartbeat with its answer is 340 bytes.
+# The limit at the default TTL and heartbeat, including all headers. A heartbeat and its reply take 340 bytes.
 BYTES_A_SECOND = 1400
 TRIES = 10
 
@@ -20,7 +20,7 @@ def wire_bytes(node):
 
 def measure(node):
     before, began = wire_bytes(node), time.monotonic()
-    time.sleep(SECONDS)  # this is what is measured
+    time.sleep(SECONDS)  # the measurement interval
     rate = (wire_bytes(node) - before) / (time.monotonic() - began)
     t.note("%d bytes a second" % rate)
     return rate
@@ -37,10 +37,10 @@ def test():
     voters[0].make_unlimited()
     learner.start("--join", cluster.join_token("--learner"))
     cluster.wait_ready(learner)
-    # The first seconds cost more, and so does an election on a machine that is overloaded.
+    # Try several times, since the first seconds cause more traffic, and so does an election on a busy machine.
     t.ok(any(measure(learner) <= BYTES_A_SECOND for _ in range(TRIES)),
          "an idle learner sends and receives at most %d bytes a second" % BYTES_A_SECOND)
-    t.ok(t.comes_true(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
+    t.ok(t.comes_true(lambda: all_are_up(cluster), 30), "no member considers another one down")
     holder = voters[0].agent()
     t.eventually(holder.acquire, voters[0].unlimited("x"))
     t.ok("x" in t.eventually(learner.ls, t.UNLIMITED), "the learner lists a new claim at the first read")

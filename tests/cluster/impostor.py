@@ -90,12 +90,12 @@ def ping(*fields):
 
 
 class Connection:
-    """`received` is all that has been read from it, decrypted."""
+    """A TLS connection to a member. `received` holds all data read so far, decrypted."""
 
     count = 0
 
     def __init__(self, address, identity, psk):
-        Connection.count += 1  # a member hangs up on an address that connects often
+        Connection.count += 1  # vary the source address, since members limit the connection rate of each
         source = "127.0.%d.%d:0" % (1 + Connection.count // 250, 1 + Connection.count % 250)
         self.process = subprocess.Popen(
             ["openssl", "s_client", "-quiet", "-tls1_3", "-bind", source, "-connect", address,
@@ -117,7 +117,7 @@ class Connection:
         return self.is_open
 
     def greet(self, sender, to, *fields):
-        """Says hello. `welcome` or `refusal` is then set, unless the connection has just ended."""
+        """Sends a hello message, and sets `welcome` or `refusal` from the reply. Sets neither if the peer hangs up."""
         self.send(frame(encode((1, Fixed(b"lckP")), (2, FORMAT), (3, sender), (4, to), *fields)))
         end = time.monotonic() + 60
         while len(self.received) < 8 + int.from_bytes(self.received[:4], "little"):
@@ -145,7 +145,7 @@ def derive(key, text):
 
 
 class Impostor:
-    """It joins at the member with this address and id. `fields` are added to that hello."""
+    """Joins the cluster through the member with this address and ID. `fields` are added to its first hello message."""
 
     def __init__(self, join_token, address, member, *fields):
         self.address, self.member = address, member
@@ -163,8 +163,8 @@ class Impostor:
         self.key_number, self.key = keys_in(self.welcome)[0]
 
     def connect(self, *about_itself, prove=None, say=None, as_learner=True):
-        """The handshake names the member `prove`, and the hello the member `say`, a pair of id and
-        identity. `about_itself` are further fields of its ClusterMember."""
+        """Connects to the member. The TLS handshake claims the ID `prove`, and the hello message claims `say`, a pair
+        of ID and identity. Both default to the true values. `about_itself` are extra fields of its ClusterMember."""
         prove = prove or self.id
         sender, identity = say or (self.id, self.identity)
         name = "lockfs-1 key %d from %d to %d" % (self.key_number, prove, self.member)

@@ -21,7 +21,7 @@ class Service(t.Node):
 
     def __init__(self):
         super().__init__("--wait-for-cluster", "--listen", free_address())
-        self.is_new = False  # the tests of old clusters would give it data
+        self.is_new = False  # otherwise OLD would fill its data directory
         t.at_end(self.end)
 
     def argv_of(self, command, *words):
@@ -33,12 +33,12 @@ class Service(t.Node):
         return code, said
 
     def end(self):
-        """Also for a daemon that `lockfs join` has started."""
+        """Stops the daemon, even if `lockfs join` has started it."""
         status = t.outcome(t.status, self)
         if isinstance(status, dict):
-            server = os.pidfd_open(int(status["pid"]))
-            signal.pidfd_send_signal(server, signal.SIGTERM)
-            select.select([server], [], [], 60 * t.SLOW)
+            worker = os.pidfd_open(int(status["pid"]))
+            signal.pidfd_send_signal(worker, signal.SIGTERM)
+            select.select([worker], [], [], 60 * t.SLOW)
         self.wait()
 
 
@@ -81,7 +81,7 @@ def without_cluster(node):
     user = t.Agent(uid=65534)
     t.ok("'lockfs join JOIN_TOKEN'" in user.shell("cat " + reason).stdout, "any user can read what to do")
     t.same(user.shell("%s init --mount %s" % (t.for_all_users(LOCKFS), node.mount)).returncode, 77,
-           "an ordinary user cannot begin the cluster")
+           "an ordinary user cannot create the cluster")
     t.ok(node.wait_for_log("belongs to no cluster"), "the log says that the node belongs to no cluster")
     for command in (["status", node.mount], ["ls", node.mount], ["member", "--mount", node.mount]):
         code, said = t.code_and_output([LOCKFS, *command])
@@ -122,12 +122,12 @@ def init(node):
     code, said = node.lockfs("init")
     t.same((code, "already" in said), (t.EXIT_REFUSED, True), "a later lockfs init is refused")
     code, said = node.lockfs("join", node.new_join_token())
-    t.same((code, "already" in said), (0, True), "a join of itself changes nothing")
+    t.same((code, "already" in said), (0, True), "joining with the node's own join token changes nothing")
     t.same(token(node.restart()), 2, "a restart goes on with the cluster")
 
 
 def mistyped(join_token):
-    """The first letter of the code is a part of the cluster's number."""
+    """Changes the first character of the join token's code, which belongs to the cluster ID."""
     address, code = join_token.split("/", 1)
     return "%s/%s%s" % (address, "B" if code[0] == "A" else "A", code[1:])
 
@@ -171,10 +171,10 @@ def failed_joins(first, node):
 
 
 def own_cluster(first, node):
-    """The machine has been a cluster by itself, as after an upgrade from an earlier package."""
+    """Joins a node that already is a single-node cluster, as it would be after an upgrade from an earlier package."""
     node.options.remove("--wait-for-cluster")
     node.start()
-    t.ok(node.wait_for_log("starts a single-node cluster"), "lockfsd by hand begins a cluster, and says so")
+    t.ok(node.wait_for_log("starts a single-node cluster"), "lockfsd by hand creates a cluster, and says so")
     join_token = first.new_join_token("add", "--learner")
     os.mkdir(node.path("mine"))
     node.make_unlimited()
@@ -198,7 +198,7 @@ def own_cluster(first, node):
     t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2),
            "lockfs init after a failed join keeps the old locks and tokens")
     code, said = node.lockfs("join", join_token)
-    t.same((code, "lockfs init" in said), (0, False), "a cluster of one joins, and is not told to begin a cluster")
+    t.same((code, "lockfs init" in said), (0, False), "a cluster of one joins, and is not told to create a cluster")
     excludes(first, node)
     t.same((os.path.isdir(node.path("mine")), len(glob.glob(node.data + "/abandoned-*/cluster"))), (False, 1),
            "the old data of a cluster of one are set aside when it joins")
@@ -211,7 +211,7 @@ def removed(first, node):
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED), "a member is removed")
     result = t.start_refused(node, "--prepare", "init")
     t.same((result.returncode, "--remove-guard" in result.stderr), (t.EXIT_REFUSED, True),
-           "a removed member begins no cluster, and says how it could")
+           "a removed member creates no cluster, and says how it could")
     t.start_refused(node, "--prepare", "leave")  # as `lockfs join` does where the service has ended
     refuses(node.start("--wait-for-cluster"), "before it joins again")
     t.same(node.lockfs("join", first.new_join_token("add", "--learner"))[0], 0, "a removed member joins again")
@@ -227,13 +227,13 @@ def by_hand(first):
     node = Service().start()
     node.stop()
     node.options.remove("--wait-for-cluster")
-    t.same(token(node.start()), 1, "lockfsd by hand begins a cluster where the service has only waited")
+    t.same(token(node.start()), 1, "lockfsd by hand creates a cluster where the service has only waited")
     node.stop()
     shutil.rmtree(node.data)
     for options in (["--wait-for-cluster"], ["--prepare", "init"]):
         result = t.start_refused(node, *options)
         t.same((result.returncode, "disk may be lost" in result.stderr), (t.EXIT_REFUSED, True),
-               "%s begins no cluster where data were lost" % options[0])
+               "%s creates no cluster where data were lost" % options[0])
 
 
 def test():

@@ -31,7 +31,7 @@ def _watch(*paths):
 
 
 def _heard(fd, last, count=1, timeout_s=20):
-    """Reads until `last` has come so often. Returns the events, and closes the watch."""
+    """Reads events until `last` has occurred `count` times. Closes the watch, and returns the events."""
     events = []
     while events.count(last) < count and select.select([fd], [], [], timeout_s * t.SLOW)[0]:
         events += [EVENTS[mask & 0xfff] for _, mask, _, _ in struct.iter_unpack("iIII", os.read(fd, 1 << 16))
@@ -77,7 +77,7 @@ class Pair:
         t.same(sorted(set(self.watcher.heard(watch, events[-1]))), events, name)
 
     def settle(self):
-        """Removals are announced in their order, so all earlier ones have been when this is heard."""
+        """Waits until all earlier removals have been announced. That happens in order, so it waits for one more."""
         watch = self.make("files", "final")
         self.other.unlink(self.there.path("files", "final"))
         assert "DELETE_SELF" in self.watcher.heard(watch, "DELETE_SELF")
@@ -180,7 +180,8 @@ def undisturbed(pair):
     user = here.agent()
     user.setuid(NOBODY)
     t.fails("EACCES", "users cannot enter the announcer's directory", user.stat, here.path(".lockfs", "announcer", "r1"))
-    t.fails("EPERM", "root can make nothing there", watcher.mkdir, here.path(".lockfs", "announcer", "x"))
+    t.fails("EPERM", "root cannot create anything in the announcer's directory",
+            watcher.mkdir, here.path(".lockfs", "announcer", "x"))
 
 
 def send_to_announcer(node, number):

@@ -20,7 +20,7 @@ from cluster_test import t
 
 import documents
 
-# Makes a root directory at $1 out of this one, with what was installed below $2.
+# Builds a root directory at $1 from the host's root and the files that were installed below $2.
 NEW_ROOT = r"""
     mkdir -p "$1" && mount -t tmpfs tmpfs "$1" && cd / && for name in *; do
         if [ -L "$name" ] || [ "$name" = etc ]; then cp -a "$name" "$1/"
@@ -33,7 +33,7 @@ NEW_ROOT = r"""
     echo alice:x:1000:1000::/run/alice:/bin/bash >>"$1/etc/passwd" &&
     install -d -o 1000 -g 1000 "$1/run/alice" && mkdir "$1/run/root"
 """
-# What systemd would do, as far as the documents ask for it.
+# A substitute for systemctl that supports only what the documents use.
 SYSTEMCTL = r"""#!/bin/sh
 [ "$1 $2" = "enable --now" ] || exit 1
 unit=/usr/local/lib/systemd/system/$3.service
@@ -44,7 +44,7 @@ PROMPT = "<ready>"
 
 
 def _run_script(root, script):
-    """Runs in the shell of a machine, and returns its status and output. Daemons that it starts live on."""
+    """Runs a script in a machine's root directory, and returns its status and output. Its daemons keep running."""
     result = subprocess.run(["chroot", root, "bash", "-ec", script], stdin=subprocess.DEVNULL,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     return result.returncode, result.stdout
@@ -93,7 +93,7 @@ class Machine:
         node.move("192.0.2.%d" % node.number)
         # PIDs of four digits, as on a machine that has run for a while.
         self.agent.run("sh", "-c", "hostname %s; echo %d000 >/proc/sys/kernel/ns_last_pid" % (self.name, node.number + 1))
-        # The mounts of other tests are not this machine's. It has copies of them.
+        # Unmount the lockfs mounts of other tests, which the new mount namespace has inherited.
         self.agent.run_program(["umount", "--all", "--lazy", "--no-canonicalize", "--types", "fuse.lockfs"])
         self.agent.run("bash", "-c", NEW_ROOT, "bash", self.root, files)
         self.keyboard = self.agent.child()
@@ -118,7 +118,7 @@ class Machine:
 
 
 def make(command, **variables):
-    """Runs a command such as `make demo` in the repository, for the variant that is tested."""
+    """Runs a command such as `make demo` in the repository, with the flags of the build under test."""
     flags = [word for word in os.environ.get("MAKEFLAGS", "").split() if "jobserver" not in word]
     result = t.run(["bash", "-ec", command], 300, cwd=t.REPOSITORY,
                    env=dict(os.environ, MAKEFLAGS=" ".join(flags), **variables))
@@ -138,7 +138,7 @@ def folder_with(name, **scripts):
 
 
 def three_machines():
-    """lockfs is installed on them, but they have no cluster yet."""
+    """Returns three machines that have lockfs installed, but do not form a cluster yet."""
     files = t.base() + "/installed"
     make("make install", DESTDIR=files)
     t.put(files + "/usr/local/sbin/systemctl", SYSTEMCTL, os.O_CREAT | os.O_WRONLY)
@@ -147,7 +147,7 @@ def three_machines():
 
 
 def start_daemons(machines):
-    """Does what the installation of the package does."""
+    """Starts the daemons, as installing the package would."""
     for machine in machines:
         machine.run("systemctl enable --now lockfsd", "the daemon starts, and waits for a cluster")
 
@@ -159,7 +159,7 @@ def form_cluster(machines):
 
 
 def join(machines):
-    """The others join the cluster of the first one."""
+    """Joins the other machines to the cluster of the first one."""
     join_token = machines[0].run("lockfs member add --uses 2 --print-only", "lockfs member add").strip()
     for machine in machines[1:]:
         machine.run("lockfs join " + join_token, "lockfs join")
@@ -170,11 +170,11 @@ def join(machines):
 
 # "web1# " is root's prompt on web1, "web1$ " that of alice, and "all# " stands for root on each machine.
 COMMAND = re.compile(r"^(web\d|all)([#$]) (.*)\n((?:(?!(?:web\d|all)[#$] ).*\n)*)", re.M)
-# A person types slowly, so the test repeats these until the cluster has caught up. They change nothing, or only
-# when they succeed: another node sees a release by close(2) a moment later.
+# The test types faster than a person, so it retries these commands until the cluster has caught up. For example, other
+# nodes see a release by close(2) only a moment later. Retrying is safe, since a failed attempt changes nothing.
 REPEATABLE = re.compile(r"(exec 9>/|cat|ls|ps|lockfs (ls|status|jobs|log)|lockfs member$)\b")
 JOIN_TOKEN = re.compile(r"(?:(?<=lockfs join )|(?<=--join ))\S+")
-# What differs from run to run. Tokens do not, since each test begins with a new cluster.
+# Output that differs between runs is masked. Tokens do not differ, since each test starts a new cluster.
 VARIABLE = [
     (re.compile(r"^\[\d\][-+ ] .*\n", re.M), ""),  # bash reports the end of a job at any later prompt
     (JOIN_TOKEN, "JOIN_TOKEN"),

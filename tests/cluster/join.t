@@ -41,7 +41,7 @@ def given_up(node, join_token, number):
     t.wait_until(lambda: "cannot be reached" in node.log_since(before))
     node.process.send_signal(number)
     t.same((node.wait(), listens(node)), (-number, False),
-           "%s to a start that waits also ends the daemon behind it" % number.name)
+           "%s to a waiting lockfsd also ends its background process" % number.name)
 
 
 def second_node(cluster):
@@ -106,7 +106,7 @@ def third_node(cluster, used):
 
 
 def stopped_as_it_starts(node):
-    """The daemon gets SIGTERM while it waits for the other nodes, or has just given that up."""
+    """The daemon gets SIGTERM while it waits for the other nodes at startup, or just after that wait."""
     before = len(node.log())
     with node.in_background():
         node.spawn()
@@ -165,7 +165,7 @@ def moves(cluster):
 
 
 def was_away():
-    """A voter comes back, and the only other one that runs has joined meanwhile."""
+    """A voter returns after an absence, and the only other running voter has joined in the meantime."""
     cluster = c.Cluster(*c.QUICK, count=4)
     one, two, three, four = cluster
     cluster.start(one, two, three)

@@ -12,7 +12,7 @@ OPTIONS = ("--ttl", "5", "--election-ms", "500", "--snapshot-log-bytes", "1024")
 
 
 def grants(node):
-    """Waits until the daemon grants a lock, or has ended."""
+    """Waits until the daemon grants a lock or exits. Returns whether it has granted one."""
     def has_ended():
         return node.process.poll() is not None
 
@@ -33,7 +33,7 @@ def ephemeral(voter, name, join_token):
 
 def remove_in_absence(voter, node, name):
     node.pause()
-    voter.restart()  # what it sends from now on does not reach the stopped machine
+    voter.restart()  # closes the connection, so the paused node misses what follows
     voter.member("remove", "--force", name)
     node.resume()
 
@@ -42,13 +42,13 @@ def removed(voter):
     node = ephemeral(voter, "job", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     t.put(node.data + "/snapshot-monday", "precious", t.PLAIN)
     remove_in_absence(voter, node, "job")
-    t.ok(node.wait_for_log("starting over, to join again") and grants(node), "a machine that was removed joins anew")
+    t.ok(node.wait_for_log("starting over, to join again") and grants(node), "a machine that was removed rejoins")
     t.same(t.outcome(t.cat, node.data + "/snapshot-monday"), "precious", "a foreign file in the data directory stays")
     node.stop()
 
 
 def snapshot(voter):
-    """After this, the log of the voter no longer says what has happened so far."""
+    """Makes the voter compact its log, so that everything up to now is only in a snapshot."""
     def snapshots():
         return {name for name in os.listdir(voter.data) if name.startswith("snapshot-")}
 
@@ -58,7 +58,7 @@ def snapshot(voter):
 
 
 def rolled_back(voter):
-    """A clone has run while the machine stood still."""
+    """A clone of the node runs while the node itself is paused."""
     node = ephemeral(voter, "back", voter.new_join_token("add", "--learner"))
     clone = t.Node()
     node.pause()
@@ -79,7 +79,7 @@ def unwritable(voter):
     node.stop()
     t.wait_until(lambda: "stuck" not in roles(voter))
     before = set(roles(voter))
-    os.mkdir(node.data + "/cluster.new")  # so that no file gets this name
+    os.mkdir(node.data + "/cluster.new")  # keeps the daemon from creating this file
     result = t.start_refused(node)
     t.same((result.returncode, "cannot be written" in result.stderr, set(roles(voter)) - before),
            (t.EXIT_REFUSED, True, set()), "a machine that cannot write its file 'cluster' does not become a member")
@@ -100,19 +100,19 @@ def alone(voter):
     os.kill(pid, signal.SIGCONT)
     t.ok(t.comes_true(lambda: "alone" in roles(voter) and
                       t.run([t.BUILD + "/lockfs", "run", "-n", node.path("x"), "true"]).returncode == 0),
-         "a daemon in the background joins anew without a supervisor, and with a relative path")
+         "a daemon in the background rejoins without a supervisor, and with a relative path")
     t.outcome(os.kill, pid, signal.SIGTERM)
     t.wait_until(lambda: not node.is_up(), 60)
 
 
 def leaves_late(voter):
-    """The voter receives the request to leave only when the machine is back."""
+    """The voter receives the node's request to leave only after the node has started again."""
     node = ephemeral(voter, "late", voter.new_join_token("add", "--ephemeral", "--uses", "9"))
     voter.pause()
     node.stop()
     node.start()
     voter.resume()
-    t.ok(grants(node), "a machine that is removed for its last stop joins anew")
+    t.ok(grants(node), "a node that is removed because of its previous stop joins again")
     node.stop()
 
 

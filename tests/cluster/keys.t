@@ -23,7 +23,7 @@ def kept_out(cluster, odd):
 
 
 def not_while_one_leaves(one, two):
-    """`two` holds a lock, so it stays for now."""
+    """Starts to remove `two`, which remains a member for as long as it holds its lock."""
     one.put("remove %s\n" % two.name, ".lockfs", "members")
     code, said = one.member("rekey")
     t.same((code, "still leaving" in said), (t.EXIT_REFUSED, True),

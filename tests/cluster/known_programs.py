@@ -1,6 +1,4 @@
-"""
-How the tests call the programs that lock. docs/compatibility.md lists them by these names.
-"""
+"""Scripts that run real locking programs and libraries. docs/compatibility.md lists them under the same names."""
 
 import os
 
@@ -9,19 +7,19 @@ import programs_test as p
 
 
 def python(module, take, give="lock.release()"):
-    """A script in which a library of Python takes `lock` on F, or raises an exception."""
+    """Returns a script that uses a Python library. The code `take` locks F and sets `lock`, or raises an exception."""
     return ("exec /usr/bin/python3 -c 'import os, %s; F = os.environ[\"F\"]; %s; "
             "os.system(os.environ[\"HOLD\"]); %s'" % (module, take, give))
 
 
 def perl(module, take, give="", waits=False):
-    """A script in which a library of Perl locks $F, and `take` is true if it has."""
+    """Returns a script that uses a Perl library. The expression `take` locks $F, and is true on success."""
     return ("exec %s perl -M%s -e '$F = $ENV{F}; %s or die; system $ENV{HOLD}; %s'"
             % ("$IMPATIENT" if waits else "", module, take, give))
 
 
 def borg(exclusive):
-    """borg tells machines apart by an id, for which the node's own path to the lock serves here."""
+    """Returns a script that takes borg's lock. borg's host ID is derived from $F, which differs on each node."""
     return 'export BORG_HOST_ID=$(echo "$F" | tr -c a-z0-9 _); ' + python(
         "borg.locking", "lock = borg.locking.Lock(F + \"/lock\", %s, timeout=0).acquire()" % exclusive)
 
@@ -43,7 +41,7 @@ def make_package():
 
 FD = 'exec 9>"$F" && flock -n 9 && exec $HOLD'
 
-# Its configuration script runs while dpkg has its lock.
+# The package's postinst script runs $HOLD while dpkg holds its lock.
 DPKG = """
 dir=$(mktemp -d "$HOLD-XXXXXX") && mkdir "$dir/info" "$dir/updates" &&
 touch "$dir/status" "$dir/available" && ln -s "$F" "$dir/lock-frontend" &&
@@ -68,7 +66,7 @@ PHP = """
 exec php -r '$file = fopen(getenv("F"), "c"); flock($file, LOCK_EX | LOCK_NB) && system(getenv("HOLD"));'
 """
 
-# Of two at once that do not wait, each can be in the other's way.
+# Without a timeout, two simultaneous transactions could block each other and both fail.
 SQLITE = """
 exec sqlite3 -bail "$F" ".timeout 500" BEGIN "INSERT INTO t VALUES (1)" ".shell $HOLD" COMMIT
 """
@@ -124,7 +122,7 @@ OPEN_FILES = [
 REMOVE = 'rm -f "$F"'
 NOCLOBBER = '(set -C; echo $$ >"$F") && exec $HOLD'
 
-# A server's pid file: made, written anew through a second descriptor, and taken over from the dead.
+# Imitates PostgreSQL's PID file: create it, replace it if its process is dead, and rewrite it through a new descriptor.
 POSTMASTER = """
 make() { (set -C; echo $$ >"$F") 2>/dev/null; }
 make || { ! kill -0 "$(head -n 1 "$F")" && rm "$F" && make; } && echo $$ 1<>"$F" && $HOLD && rm "$F"
@@ -142,7 +140,7 @@ lockfile\t%s\ncmd_preexec\t%s\nbackup\t%s\there/\n' "$SAYS.root" "$F" "$HOLD" "$
 exec rsnapshot -c "$SAYS.conf" daily
 """
 
-# xauth has its lock while it reads commands, and so as long as the pipe is open.
+# xauth holds its lock while it reads commands, that is, until the pipe is closed.
 XAUTH = """
 mkfifo "$SAYS.pipe" && { $HOLD >"$SAYS.pipe" & } && $IMPATIENT xauth -f "$F" source "$SAYS.pipe"
 kill $!
@@ -223,7 +221,7 @@ GIT = """
 GIT_EDITOR=$HOLD exec git -C "$F" -c user.name=a -c user.email=a@localhost commit -a --allow-empty
 """
 
-# cvs would try again every 30 seconds. It may wait with a part of its lock, which SIGKILL would leave behind.
+# cvs would retry every 30 seconds, so stop it with SIGTERM. SIGKILL could leave a partly acquired lock behind.
 CVS = """
 export CVSROOT=$SAYS.cvs && cvs init && mkdir "$CVSROOT/m" && cvs checkout -d "$SAYS.work" m &&
 cd "$SAYS.work" && touch file && cvs add file &&
@@ -250,7 +248,7 @@ HG = 'exec hg -R "$F" --config ui.timeout=0 --config hooks.pretxnopen=$HOLD book
 
 SEM = 'PARALLEL_HOME=$F exec sem --will-cite --fg --semaphore-timeout -2 --id one $HOLD'
 
-# dehydrated has its lock when it first calls its certificate authority, for which a false curl stands in.
+# dehydrated holds its lock when it first contacts the certificate authority, so a fake curl runs $HOLD.
 DEHYDRATED = r"""
 mkdir "$SAYS.bin" && printf '#!/bin/sh\n[ "$1" != -V ] || exec echo curl 7\n%s\nexit 1\n' "$HOLD" >"$SAYS.bin/curl" &&
 chmod +x "$SAYS.bin/curl" && echo "BASEDIR=$F CA=http://localhost" >"$SAYS.conf" &&

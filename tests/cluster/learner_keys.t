@@ -9,7 +9,7 @@ import time
 import impostor as i
 from cluster_test import t
 
-# All daemons share the processors of one machine with a flood.
+# Use long timeouts, because the daemons share this machine's CPUs with a flood of messages.
 SETTINGS = ("--ttl", "60", "--election-ms", "1500", "--heartbeat-ms", "200")
 GROWTH_MAX_KIB = 32 << 10
 
@@ -90,7 +90,7 @@ def wearing_out(impostor, voter, learner):
     connection.process.kill()
     thread.join()
     connection.close()
-    if not os.environ.get("SANITIZE"):  # which keeps freed memory
+    if not os.environ.get("SANITIZE"):  # ASan does not reuse freed memory at once
         t.ok(voter.rss_kib() - before_kib < GROWTH_MAX_KIB, "the memory of the leader is bounded")
     t.ok(len(voter.log().splitlines()) - before_log < 30, "the log of the leader stays short under a learner's flood")
 
@@ -116,7 +116,7 @@ def new_key(impostor, voters, learner):
     thread.start()
     t.wait_until(lambda: connection.received.count(i.PING_MARK) >= 3)
     t.same(files_with(voters[0], chosen), [], "a key that a learner offers is ignored")
-    for _ in range(3):  # the attempt of a daemon that has stood still fails
+    for _ in range(3):  # an attempt can fail if the daemon stalls on a busy machine
         code, said = voters[0].member("rekey")
         if code == 0:
             break
@@ -168,7 +168,7 @@ def test():
     new_key_while_leaving(first, learner)
     for node in voters:
         node.process.terminate()
-    t.same([node.wait() for node in voters], [0] * 3, "all voters end with 0")
+    t.same([node.wait() for node in voters], [0] * 3, "all voters exit with 0")
 
 
 t.main(test)

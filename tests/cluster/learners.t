@@ -9,7 +9,7 @@ from cluster_test import t
 VOTERS = 3
 LEARNERS = int(os.environ.get("LEARNERS") or 12)
 AT_A_TIME = 10
-# All of them share the processors of one machine.
+# Use long timeouts, because all daemons share the CPUs of one machine.
 SETTINGS = ("--ttl", "60", "--election-ms", "3000", "--heartbeat-ms", "1000")
 
 
@@ -63,7 +63,7 @@ def test():
     take_turns(learners, "under the second leader")
     for node in learners + voters[1:]:
         node.process.terminate()
-    t.same({node.wait() for node in learners + voters[1:]}, {0}, "all learners and voters end with 0")
+    t.same({node.wait() for node in learners + voters[1:]}, {0}, "all learners and voters exit with 0")
 
 
 t.main(test)

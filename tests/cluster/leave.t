@@ -9,7 +9,7 @@ import shutil
 import cluster_test as c
 import lockfs_test as t
 
-# Claims and the leader must outlast a busy machine.
+# These timeouts are long enough that a busy machine causes neither lost claims nor elections.
 OPTIONS = ("--ttl", "10", "--election-ms", "300", "--heartbeat-ms", "50")
 
 
@@ -43,7 +43,7 @@ def ephemeral(cluster, voter, node):
     node.start(*join)
     cluster.wait_ready(node)
     t.same(voter.members()[node.name][0], "ephemeral",
-           "an ephemeral member joins anew at its next start, under its name")
+           "an ephemeral member rejoins at its next start, under its name")
 
     voter.put("away 3\n", ".lockfs", "settings")
     cluster.isolate(node)
@@ -57,7 +57,7 @@ def ephemeral(cluster, voter, node):
 
 
 def revert(node):
-    """As the snapshot of a disk, which keeps the inodes and the times."""
+    """Restores the saved data as a disk snapshot would: the file `identity` keeps its inode and times."""
     for name in os.listdir(node.data):
         if name != "identity":
             os.unlink(os.path.join(node.data, name))
@@ -96,10 +96,10 @@ def rolled_back(cluster, voter, node, clone):
 def by_command(cluster, one, two, three, learner):
     code, said = one.member("remove", learner.name, "nobody")
     t.same((code, "named nobody" in said, one.members()[learner.name][0]), (66, True, "learner"),
-           "one wrong name keeps all from being removed")
+           "no member is removed if one of the names is unknown")
     code, said = one.member("remove", one.name, two.name, three.name)
     t.same((code, "last voter" in said, len(one.voters())), (t.EXIT_REFUSED, True, 3),
-           "naming the last voter keeps all from being removed")
+           "no member is removed if the names include the last voter")
     leader = cluster.leader(one, two, three)
     code, said = leader.member("leave")
     t.same((code, said.startswith(leader.name + " is removed"), leader.wait()), (0, True, t.EXIT_REMOVED),

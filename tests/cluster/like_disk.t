@@ -1,18 +1,18 @@
 #!/usr/bin/python3 -B
 """
-A file directory behaves like a local disk (rule A6). Four processes make the same random system
-calls on ext4 and on lockfs, there on two nodes, and must get the same answers. A run that fails is
-shortened, and printed. Two runs have fixed seeds. RUNS=n adds random ones, SEED=n repeats them.
+A file directory behaves like a local disk (rule A6). Four processes make the same random system calls on ext4 and on
+two lockfs nodes, and must get the same results. A failing sequence is minimized and printed. The first two runs have
+fixed seeds. RUNS=n adds random ones, and SEED=n repeats those.
 
 Permitted differences, and why:
 - flock of a directory is never granted, and fcntl holds on one node only: the kernel does not tell the daemon.
 - Other nodes see a lock end a moment after close(2) or EINTR: nobody waits for that commit (B6, C8).
-- F_GETLK may name another one of several conflicting locks, and pid 0: POSIX leaves the choice open.
+- F_GETLK may report any of several conflicting locks, and PID 0: POSIX leaves the choice open.
 - The position after an O_APPEND write may be too small: the kernel counts from the size that it saw.
-- A directory has the size 0, and another order of names: each filesystem has its own.
-- The times of two changes may be equal on one side only: the clocks tick differently. Compared are
+- A directory has size 0, and lists its names in a different order: both depend on the file system.
+- The times of two changes may be equal on one side only: the clocks tick differently. The test compares
   the times that utimensat(2) has set, and which calls replace them by the present time.
-- stat(2) of the top directory may be 10 ms old: else each path would cost one more round trip.
+- stat(2) of the top directory may be 10 ms old: otherwise each path lookup would cost one more round trip.
 - atime is always mtime: otherwise each read would be an entry of the log.
 """
 
@@ -88,7 +88,7 @@ def draw(rng):
 
 
 class Side:
-    """Four processes in a new directory. The last one is no root."""
+    """Four processes that work in a new directory. The last one is an ordinary user."""
 
     def __init__(self, agents, paths):
         self.agents = agents
@@ -139,7 +139,7 @@ class Lockfs(Side):
 
 
 def compare(top, nodes, calls, seen):
-    """How many calls it takes to get different answers, and these. None: they are all equal."""
+    """Makes the calls on both sides. Returns None, or the number of the first call that differs and both results."""
     sides = Disk(top), Lockfs(nodes)
     try:
         for count, call in enumerate(calls, 1):
@@ -159,7 +159,7 @@ def body():
     nodes = [cluster.leader(), cluster.followers()[0]]
     first = c.seed()
     seen = collections.Counter()
-    # Seeds 1 and 2 are known to meet the outcomes below.
+    # Seeds 1 and 2 are known to produce all the outcomes below.
     for seed in (1, 2, *range(first, first + RUNS - 2)):
         rng = random.Random(seed)
         calls = [draw(rng) for _ in range(CALLS)]

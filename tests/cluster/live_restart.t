@@ -25,7 +25,7 @@ KILLS = int(os.environ.get("KILLS") or 5)
 
 
 def take(directory, name, number):
-    """By flock, O_EXCL or a range of bytes. Its loss would send SIGUSR1."""
+    """Takes a lock by flock, O_EXCL or fcntl, depending on `number`, and asks for SIGUSR1 if it is lost."""
     path = os.path.join(directory, name)
     if number % 3 == 0:
         fd = t.flock_file(path, t.EXCLUSIVE)
@@ -39,7 +39,7 @@ def take(directory, name, number):
 
 
 class Programs:
-    """The threads of one agent."""
+    """The load: holders, waiters and contenders, which all run as threads of one agent."""
 
     def begin(self, mount):
         resource.setrlimit(resource.RLIMIT_NOFILE, (4096, 4096))
@@ -84,7 +84,8 @@ class Programs:
                 sum(waiter.done() for queue in self.queues for waiter in queue))
 
     def end(self):
-        """The cycles of the contenders, and the tokens of each queue. Raises what a thread has."""
+        """Ends the load. Returns the contenders' cycle count and each queue's tokens, or raises a thread's
+        exception."""
         self.stops = True
         for contender in self.contenders:
             contender.result()
@@ -109,8 +110,8 @@ def restarts(node, agent, role, take_role):
     for name, (restart, count) in ways.items():
         for _ in range(count):
             take_role()
-            node.state()  # this worker has answered, so its death is not one of three in a row
-            time.sleep(random.random() / 20)  # any moment is a good one
+            node.state()  # a reply resets the supervisor's count of failed workers
+            time.sleep(random.random() / 20)  # restart at a random moment
             if not restart(node):
                 raise RuntimeError("no worker follows after " + name)
         t.same(agent.changed(), (0, 0), "%s, %d times %s: no claim is lost and no wait ends" % (role, count, name))

@@ -17,7 +17,7 @@ SHORT_S = 5 * t.SLOW
 
 
 def holder(node, name, asks_as, then):
-    """A process that asks for the signal with some real, effective and saved user ids, and then has others."""
+    """Starts a holder that requests the loss signal with the setresuid(2) IDs `asks_as`, and then changes to `then`."""
     agent = node.agent()
     fd = agent.acquire(node.unlimited(name))
     agent.setresuid(*asks_as)
@@ -28,7 +28,7 @@ def holder(node, name, asks_as, then):
 
 def check(node, sender, lose):
     names = [sender + str(number) for number in range(3)]
-    # The first one changes as it does when it executes su. Signals are sent in this order.
+    # The first holder becomes root, as if it ran su. The signals are sent in this order.
     became_root = holder(node, names[0], (USER, USER, 0), (0, 0, 0))
     user = holder(node, names[1], (USER, USER, USER), (USER, USER, USER))
     root = holder(node, names[2], (0, USER, 0), (0, 0, 0))
@@ -40,7 +40,7 @@ def check(node, sender, lose):
 
 
 def signal_rights():
-    """Server and supervisor send the signal at a loss only where the user who asked for it could."""
+    """The worker and the supervisor send the loss signal only if the user who requested it could send it too."""
     node = s.SingleNode(environment=s.stallable("rights")).start().make_unlimited()
 
     def force(names):
@@ -51,7 +51,7 @@ def signal_rights():
         kill = s.stall(node)
         for _ in range(3):
             kill()
-    check(node, "server", force)
+    check(node, "worker", force)
     check(node, "supervisor", kill_workers)
     node.die()
 
@@ -87,12 +87,12 @@ def stopped_worker(node):
 
 def death_before_the_signal(node, other):
     agent, fd = hold(node, t.UNLIMITED, "forced")
-    flag, server = node.environment["LOCKFS_TEST_FLAG"], str(node.worker())
+    flag, worker = node.environment["LOCKFS_TEST_FLAG"], str(node.worker())
     kill = s.stall(node)
-    agent.poll_loss(fd, 100)  # the worker will die as it wakes this poller, which comes before the signal
+    agent.poll_loss(fd, 100)  # the worker will die when it wakes this poller, just before it would send the signal
     t.put(node.environment["LOCKFS_TEST_POINTS"], "x", t.PLAIN)
     other.agent().begin("force", other.unlimited("forced"))
-    t.wait_until(lambda: t.cat(flag) not in ("", server))
+    t.wait_until(lambda: t.cat(flag) not in ("", worker))
     kill()
     kill()
     t.ok(t.comes_true(agent.signals_seen), "a signal that the worker was about to send comes from the supervisor")
@@ -101,17 +101,18 @@ def death_before_the_signal(node, other):
 def new_key(node, other):
     agent = node.agent()
     fd = agent.open(node.path(".lockfs", "members"), os.O_RDWR)
-    server = other.worker()
-    s.send(other, server, signal.SIGSTOP)  # its confirmation is waited for
+    worker = other.worker()
+    s.send(other, worker, signal.SIGSTOP)  # the key change will wait for this node's confirmation
     agent.write(fd, b"rekey\n")
     s.crash(node)
-    s.send(other, server, signal.SIGCONT)
+    s.send(other, worker, signal.SIGCONT)
     t.ok(isinstance(t.outcome(agent.read, fd, 1000), bytes),
          "a process that waits for a new key gets an answer after a crash")
 
 
 def successor_without_supervisor(cluster, node):
-    """The log lacks what the last worker has applied, as that of a leader may, and no leader comes."""
+    """The supervisor dies while a new worker waits for entries that the old one had applied but not stored, as can
+    happen on a leader. The node is cut off, so they never arrive."""
     node.put("ttl %d\n" % SHORT_S, ".lockfs", "settings")
     logs = {path: node.data + "." + os.path.basename(path) for path in glob.glob(node.data + "/log-*")}
     for path, copy in logs.items():
@@ -125,13 +126,15 @@ def successor_without_supervisor(cluster, node):
         shutil.copyfile(copy, path)
     node.process.kill()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(t.comes_true(agent.signals_seen), "the supervisor dies while a successor waits: the holder is told")
+    t.ok(t.comes_true(agent.signals_seen),
+         "the supervisor dies while a successor waits: the holder gets its signal")
     t.fails(("ENOTCONN", "ECONNABORTED"), "the holder's call after the supervisor has died", agent.token_of, fd)
     node.die()
 
 
 def crash_loop():
-    """Some kernels make /proc/PID/stat wait for a process in execve(2), which may be waiting for this mount."""
+    """Crashes workers until the supervisor gives up. Reading one holder's /proc/PID/stat hangs meanwhile, as it does on
+    some kernels if the process is in an execve(2) that waits for this mount."""
     flag = t.base() + "/stalled-stat.flag"
     node = s.SingleNode(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=flag)).start().make_unlimited()
     stalled, _ = hold(node, t.UNLIMITED, "stalled")
@@ -139,7 +142,7 @@ def crash_loop():
     t.put(flag, "/proc/%d/stat" % stalled.pid, t.PLAIN)
     while s.worker_starts(node) < 60 and node.is_alive():
         before = s.worker_starts(node)
-        for _ in range(2):  # by the second answer, the supervisor knows of the first
+        for _ in range(2):  # after the second reply, the supervisor is sure to know of the first
             agent.token_of(fd)
         s.send(node, node.worker(), signal.SIGALRM)  # like a failed assertion, without a core dump
         t.wait_until(lambda: s.worker_starts(node) > before or not node.is_alive())
@@ -149,7 +152,7 @@ def crash_loop():
 
 
 def wrong_options_and_no_worker():
-    """A stopped supervisor stands in for the store of systemd."""
+    """Restarts the daemon with a bad option. A suspended supervisor stands in for systemd's file descriptor store."""
     node = s.SingleNode().start().make_unlimited()
     agent, fd = hold(node, t.UNLIMITED, "held")
     supervisor = min(node.processes())
@@ -177,7 +180,7 @@ def deadlines():
     death_before_the_signal(two, one)
     new_key(one, three)
     successor_without_supervisor(cluster, three)
-    one.die()  # its caller of force would wait for the TTL
+    one.die()  # or its pending force() call would wait for the whole TTL
 
 
 def test():

@@ -16,7 +16,7 @@ SYS_PIDFD_GETFD = 438
 
 
 def stop_listening(pid):
-    """Makes the listening sockets of another process give their ports up."""
+    """Shuts down the listening sockets of another process, which frees their ports."""
     process = os.pidfd_open(pid)
     for name in os.listdir("/proc/%d/fd" % pid):
         if t.outcome(os.readlink, "/proc/%d/fd/%s" % (pid, name)).startswith("socket:"):
@@ -47,20 +47,21 @@ class Holder:
 
 
 def check_port_is_kept(node, holder, when, begin_gap=None, gap_s=0):
-    stranger = node.agent()
-    stranger.setuid(65534)
-    server = str(node.worker())
+    intruder = node.agent()
+    intruder.setuid(65534)
+    worker = str(node.worker())
     kill = s.stall(node)
     (begin_gap or kill)()
-    t.wait_until(lambda: t.cat(node.environment["LOCKFS_TEST_FLAG"]) not in ("", server))
-    t.fails("EADDRINUSE", "%s, a stranger cannot have the port" % when, stranger.listen, "0.0.0.0", c.PORT)
+    t.wait_until(lambda: t.cat(node.environment["LOCKFS_TEST_FLAG"]) not in ("", worker))
+    t.fails("EADDRINUSE", "%s, another program cannot take the port" % when, intruder.listen, "0.0.0.0", c.PORT)
     time.sleep(gap_s)
-    t.ok(go_on(node) and holder.holds(), "the next worker keeps the lock after a stranger has tried its port")
-    stranger.kill()
+    t.ok(go_on(node) and holder.holds(),
+         "the next worker keeps the lock after another program has tried to take its port")
+    intruder.kill()
 
 
 def replace_supervisor(node):
-    """Returns when the new one waits for events."""
+    """Kills the supervisor, and waits until its replacement has entered its event loop."""
     node.process.kill()
     node.wait_for_log("the supervisor has died")
     new = re.search(r"process (\d+) takes its place", node.log())[1]
@@ -109,22 +110,22 @@ def name_has_another_address():
 def ports_in_use():
     node = s.SingleNode("--listen", "127.0.0.1:7199", "--metrics-listen", "7198", environment=s.stallable("use")).start()
     holder = Holder(node)
-    stranger = node.agent()
+    intruder = node.agent()
     s.stall(node)()
-    stranger.listen("127.0.0.1", 7198)
-    t.ok(go_on(node) and holder.holds(), "a stranger on the port of the metrics costs no lock")
+    intruder.listen("127.0.0.1", 7198)
+    t.ok(go_on(node) and holder.holds(), "no lock is lost if another program takes the metrics port")
     s.stall(node)()
-    stranger.stop_listening(node.process.number)
-    listener = stranger.listen("127.0.0.1", 7199)
+    intruder.stop_listening(node.process.number)
+    listener = intruder.listen("127.0.0.1", 7199)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     node.wait_for_log("cannot listen")
-    stranger.close(listener)
+    intruder.close(listener)
     t.ok(holder.holds(), "a worker waits for a port that was not kept")
     node.die()
 
 
 def peers_wait():
-    """The gap is so long that the other nodes give some of their connections up."""
+    """No worker runs for three seconds, so the other nodes time out and close some of their connections to it."""
     cluster = s.cluster("--ttl", "120s", "--election-ms", "200", "--heartbeat-ms", "40", environment=s.stallable)
     node = cluster.followers()[0]
     check_port_is_kept(node, Holder(node), "on a node that has joined", gap_s=3)

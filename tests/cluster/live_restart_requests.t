@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""Each request takes effect once and is answered, at whatever point the worker dies. Waiting calls complete under
-the new worker. If the new worker cannot take over, it logs why (rule C18).
-"""
+"""Each request takes effect exactly once and gets a reply, wherever the worker dies. A preloaded library kills the
+worker at each point in turn. Waiting calls complete under the new worker. If that cannot take over, it logs why (rule
+C18)."""
 
 import fcntl
 import os
@@ -13,12 +13,12 @@ import cluster_test as c
 import supervised_test as s
 from cluster_test import t
 
-# A word of the first image in the shared file that its worker never writes.
+# The offset of a word in the first checkpoint image that the worker never writes.
 UNUSED_WORD = (1 << 34) + 17300
 
 
 def work(lock):
-    """A call that took effect twice, or not at all, would fail or change the result."""
+    """Makes calls that would fail, or give a different result, if any took effect twice or not at all."""
     os.mkdir(lock)
     fd = os.open(lock + "/a", os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_APPEND)
     os.write(fd, b"once")
@@ -47,13 +47,13 @@ def every_point():
         t.put(points, "x" * (len(results) + 1), t.PLAIN | os.O_TRUNC)
         results.append(t.outcome(agent.work, node.path("lock")))
         if os.path.getsize(points) == 0:
-            agent.write(held, b"x")  # this worker is of use, so its death is not one of three in a row
+            agent.write(held, b"x")  # a reply resets the supervisor's count of failed workers
     os.unlink(points)
     t.ok(s.worker_starts(node) > 40, "workers have died at %d points" % (len(results) - 1))
     t.same(set(results), {(b"once", 1)}, "each call takes effect once, wherever its worker dies")
 
     agent.write(held, b"x")
-    t.fails("EIO", "a request of which two workers die fails", agent.stat, node.path("poison"))
+    t.fails("EIO", "a request that crashes two workers fails", agent.stat, node.path("poison"))
     t.ok(node.wait_for_log("two workers crashed on the same request"), "the log says that two workers have died of one request")
     t.same(agent.token_of(held), token, "a claim outlives the deaths of workers at all points")
 
@@ -63,16 +63,16 @@ def is_in(agent, function):
 
 
 def together(node, calls, points=None, count=0):
-    """Makes the calls while the worker stands still, so that it reads them as one group. Returns
-    their outcomes. The worker dies at the point with the number `count`."""
-    server = node.worker()
-    s.send(node, server, signal.SIGSTOP)
+    """Makes the calls while the worker is suspended, so that it reads them as one group, and returns their results.
+    With `points`, the worker dies at crash point number `count`."""
+    worker = node.worker()
+    s.send(node, worker, signal.SIGSTOP)
     for agent, *call in calls:
         agent.begin(*call)
         t.wait_until(lambda: re.search("fuse|request", t.cat("/proc/%d/wchan" % agent.outer_pid)))
     if points:
         t.put(points, "x" * count, t.PLAIN | os.O_TRUNC)
-    s.send(node, server, signal.SIGCONT)
+    s.send(node, worker, signal.SIGCONT)
     return [t.outcome(agent.finish) for agent, *_ in calls]
 
 
@@ -88,7 +88,7 @@ def groups():
     rounds = []
     while not rounds or os.path.getsize(points) == 0:
         if rounds:
-            agents[0].token_of(fds[0])  # the next worker has taken over, and is of use
+            agents[0].token_of(fds[0])  # wait until the next worker replies
         rounds.append(together(node, appends, points, len(rounds) + 1))
     os.unlink(points)
     t.ok(s.worker_starts(node) > 3 * len(agents), "workers have died at %d points of a group" % (len(rounds) - 1))
@@ -196,9 +196,9 @@ def without_majority():
     cluster.isolate(node)
     node.state()
     left = agent.lease_of(fd)
-    t.ok(s.crash(node) and node.state(), "a worker takes over without a majority, and `.lockfs` can be read")
+    t.ok(s.crash(node) and node.state(), "a worker takes over without a quorum, and `.lockfs` can be read")
     t.ok(agent.token_of(fd) == token and agent.lease_of(fd) < left,
-         "a claim outlasts a live restart without a majority, and its lease runs on")
+         "a claim outlasts a live restart without a quorum, and its lease runs on")
     agent.close(fd)
     s.crash(node)
     cluster.heal()

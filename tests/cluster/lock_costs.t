@@ -2,9 +2,9 @@
 """
 One cycle of each kind of lock takes no more FUSE requests, log entries and syncs than the table below allows.
 
-A count is the mean of a series of cycles, in which three quarters count as one. The daemons' periodic work and expired
-caches can only add to it, so a series that exceeds a limit is repeated. A change that makes every cycle more
-expensive fails in every series.
+Each count is the mean over a series of cycles, rounded up from .75 and otherwise down. Periodic work and expired caches
+can only increase a count, so a series that exceeds a limit is repeated. A change that makes every cycle more expensive
+fails in every series.
 """
 
 import fcntl
@@ -22,7 +22,7 @@ ATTEMPTS = 20
 # Without a pause, a release would share its sync with the next grant.
 PAUSE_S = 0.005
 OPCODES = re.search(r"enum fuse_opcode {[^}]*", t.cat("/usr/include/linux/fuse.h"))[0]
-# What the bytes of note_costs.c stand for.
+# note_costs.c records one byte per event: a FUSE opcode, or 0 for a sync.
 NAMES = {0: "syncs", **{int(code): name for name, code in re.findall(r"FUSE_(\w+)\s*= (\d+)", OPCODES)}}
 
 
@@ -143,7 +143,7 @@ class Meter:
 
 
 def at_rest(meters):
-    """No caller waits for the release at close(2), so this waits until the counters stand still."""
+    """Waits until the counters stop changing, and returns them. close(2) returns before its release is done."""
     readings = [None]
 
     def rests():
@@ -154,7 +154,7 @@ def at_rest(meters):
 
 
 def count(meters, agent, role, cycle, name):
-    """One series on a node with this role. Returns None if the node has another role afterwards."""
+    """Runs one series on a node with this role. Returns the counts, or None if the role has changed meanwhile."""
     node = t.wait_until(lambda: [meter.node for meter in meters if t.status(meter.node)["role"] == role])[0]
     is_kept = cycle in (kept_flock, kept_fcntl)
     target = agent.plain(node.path(name)) if is_kept else node.path(name)
@@ -201,7 +201,7 @@ def test():
         os.mkdir(first.path(name))
     for node, name in itertools.product(nodes, ("job", "directory", "files")):
         os.stat(node.path(name))
-    time.sleep(1)  # the kernel may not cache the name of a directory that its node has known for less time
+    time.sleep(1)  # a directory's name is cached only after its node has known it for a second
     meters = [Meter(node) for node in nodes]
     agent = t.Agent()
     for role, row in itertools.product(("leader", "follower"), LIMITS):

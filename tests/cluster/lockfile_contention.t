@@ -26,7 +26,7 @@ FUSE_UNLINK = 10
 NEIGHBOURS = 3
 FOR_EVER_MS = 1 << 30
 IS_EMULATED = bool(os.environ.get("OWN_KERNEL"))
-# The unit of all pauses in the contention. With short ones, the losers would leave an emulated holder no processor time.
+# The unit of all pauses during contention. Under emulation, short pauses would let the losers starve the holder of CPU.
 PAUSE_S = 0.5 if IS_EMULATED else 0.01
 # How often each lockfile changes hands in each phase of the contention.
 GRANTS = 10 if IS_EMULATED else 300 if t.FULL else 30
@@ -104,7 +104,8 @@ def contend(path, name):
         fd = t.acquire(path)
     except FileExistsError:
         return tally("refusals", name)
-    # The local file is taken before any further call, which might wait for a commit that open(2) has not waited for.
+    # Check for a second holder before any other call on lockfs, which could hide an early open(2) by waiting for the
+    # commit.
     if t.outcome(os.mkdir, local("holder", name)):
         return "two holders"
     text = random.choice(("", "%d\n%s\n" % (os.getpid(), os.uname().nodename)))
@@ -121,8 +122,8 @@ def contend(path, name):
 
 
 def cat(path):
-    """The empty file of a killed contender may be undone, which makes its descriptors stale (rule C19). A file with a PID
-    is never undone."""
+    """Reads the file. ESTALE is allowed only if it is empty, because lockfs may undo a killed contender's creation of
+    an empty file (rule C19), but never of one with a PID."""
     fd = os.open(path, os.O_RDONLY)
     has_pid = False
     try:
@@ -142,7 +143,7 @@ def read(path, _):
 
 
 def kill_contender(path, name):
-    """As on a disk, the victim may leave its lockfile behind. That file is recognized by its owner."""
+    """Kills a contender at a random moment. As on a disk, it may leave its lockfile behind, which is then removed."""
     pid = os.fork()
     if pid == 0:
         while t.outcome(t.acquire, path) == "EEXIST":
@@ -157,7 +158,7 @@ def kill_contender(path, name):
 
 
 def remove_own(path):
-    """The daemon may remove the file first. The next holder's file is then protected by the sticky bit."""
+    """Removes the file if this user owns it. If it is replaced in between, the sticky bit protects the new one."""
     with contextlib.suppress(FileNotFoundError):
         if os.stat(path).st_uid == os.getuid():
             t.outcome(os.unlink, path)
@@ -218,7 +219,7 @@ t.AGENT_CALLS.update(call=lambda function, *args: function(*args))
 
 
 def make_busy(node, name):
-    """Returns when the node restarts calls in the directory of this lockfile, as it then does for a second."""
+    """Loads the lockfile's directory until the node restarts calls there. It then keeps doing so for a second."""
     def unlinks():
         return pathlib.Path(local("requests", node.number)).read_bytes().count(FUSE_UNLINK)
 
@@ -230,7 +231,7 @@ def make_busy(node, name):
 
 
 def withheld_commit(cluster, name, event, is_first, is_busy):
-    """Two contenders on each node call open(2) while only one node can sync. Then something happens on that node."""
+    """Two contenders per node call open(2) while only one node can sync. Then `event` happens on that node."""
     node = cluster.followers()[0]
     order = [node, *cluster.others(node)][::1 if is_first else -1]
     contenders = [(agent_on(one, uid), one.path(name)) for uid in (NOBODY, 0) for one in order]

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""The cluster setting `lockfiles` names further lockfiles. Those without a PID expire only under `fence all`."""
+"""The cluster setting `lockfiles` adds name patterns for lockfiles. When their node dies, matching files without a PID
+expire only under `fence all`."""
 
 import os
 
@@ -32,7 +33,7 @@ def body():
     node.put("fence all\n", ".lockfs", "settings")
     hold(node, "mkdir 00LOCK-fenced; ln -s nowhere 00LOCK-link; : >fenced.NFSLock", "third")
     node.put("lockfiles\n", ".lockfs", "settings")
-    t.ok("lockfiles" not in node.cat(".lockfs", "settings"), "the name alone clears the setting")
+    t.ok("lockfiles" not in node.cat(".lockfs", "settings"), "writing `lockfiles` without patterns clears the setting")
     log = p.run(node, '"$L" log "$D"', L=LOCKFS, D=node.path()).stdout
     t.ok("lockfiles=%s of" % PATTERNS in log and "lockfiles= of" in log, "`lockfs log` shows both changes")
     t.fails("EBUSY", "another node cannot overwrite a matching file with a PID", other.put, "2\n", "files", "pid.NFSLock")

@@ -68,7 +68,7 @@ def stalled_promises(node):
         late.begin("lease_of", late_fd)
         doomed.begin("lease_of", doomed_fd)
         converter.begin("lock_range", second, fcntl.F_SETLK, fcntl.F_WRLCK)
-        t.ok(not late.ready(0.5), "a lease is not told before its promise is written")
+        t.ok(not late.ready(0.5), "a lease is not reported before its promise is written")
         t.ok(is_free(node, "free"), "locks are granted while the file of holders hangs")
         t.ok(early.lease_of(early_fd) > 0, "a holder that has asked before is told its lease meanwhile")
         reader.lock_range(reader_fd, fcntl.F_SETLK, fcntl.F_RDLCK)
@@ -76,7 +76,7 @@ def stalled_promises(node):
         t.ok(not converter.ready(), "a promised claim is not converted before the promise is passed on")
         doomed.kill()
         t.ok(t.comes_true(lambda: is_free(node, "doomed")), "a caller that waits for its promise can be killed")
-    t.ok(late.finish() > 0, "the lease is told once the promise is written")
+    t.ok(late.finish() > 0, "the lease is reported once the promise is written")
     converter.finish()
     t.same(t.outcome(reader.lock_range, reader.plain(node.path("converted")), fcntl.F_SETLK, fcntl.F_RDLCK), "EAGAIN",
            "the claim is converted once the promise is passed on")
@@ -103,7 +103,7 @@ def reload_beside_stall(node):
         agent.ready(0.5)
         s.send(node, node.worker(), signal.SIGUSR2)
         t.ok(not agent.ready(1.5) and is_free(node, "free") and s.worker_starts(node) == before,
-             "a worker that is told to leave goes on serving while the file of holders hangs")
+             "a worker that is told to leave keeps serving while the file of holders hangs")
     t.ok(t.comes_true(lambda: s.worker_starts(node) > before) and agent.finish() > 0, "the reload completes afterwards")
 
 
@@ -116,7 +116,7 @@ def run_after_stall(node):
 
 
 def stalled_cluster_file(node):
-    """Only the file `cluster` hangs, which has the keys and the port."""
+    """Blocks writes of only the file `cluster`, which stores the keys and the port."""
     for words in (["add", "--address", "127.0.0.1:7101"], ["rekey"]):
         operator = node.agent()
         with stalled(node, "cluster.new"):
@@ -148,7 +148,7 @@ ALLOWED = [
     # The daemon's sockets and pipes do not block.
     r"(read|write|writev|send\w*|recv\w*|close|ioctl|fcntl|[gs]etsock\w+|getpeername|accept4|connect|shutdown|bind|listen)\("
     + IN_MEMORY,
-    # A file of the log is synced before it is closed.
+    # Closing a log file does not block, because it has already been synced.
     r"close\(\d+<[^>]*/log-\d+>\)",
     r"(socket|socketpair|pipe2|timerfd_settime|pidfd_open|pidfd_send_signal|kill|tgkill)\(",
     r"(open|openat|readlink|readlinkat|stat|newfstatat|statx)\((AT_FDCWD[^,]*, )?\"" + QUICK_FILE + "\"",
@@ -160,9 +160,9 @@ ALLOWED = [
     r"--- SIG",
     *([r"(clock_)?nanosleep\("] if os.environ.get("JITTER") else []),
 ]
-# fs/daemon/loop_backups.c reaps a child that has closed its socket, and so is at the end of its exit.
+# This wait is allowed: fs/daemon/loop_backups.c reaps a child that has closed its socket, and so has almost exited.
 REAPING = re.compile(r"^kill\((\d+), SIGKILL\).*\n(--- SIG.*\n)*wait4\(\1, .*\n", re.M)
-# fs/io/mount/proc_reader.c reads `stat` by itself if it has just seen that its caller has only one thread.
+# This read is allowed: fs/io/mount/proc_reader.c reads `stat` directly if the caller has only one thread.
 ONLY_THREAD = re.compile(r"^\w*stat\w*\(.*\"/proc/(\d+)/task\".*_nlink=3,.*\n"
                          r"((.*</proc/\1/stat>|--- SIG|(clock_)?nanosleep).*\n)+", re.M)
 

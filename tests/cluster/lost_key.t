@@ -24,7 +24,7 @@ def identity(node):
 
 
 def end(node):
-    """`lockfs join` has started a daemon in the background."""
+    """Stops the daemon that `lockfs join` has started in the background."""
     for pid in t.daemon_pids(node.data):
         t.outcome(os.kill, pid, signal.SIGTERM)
     t.wait_until(lambda: not t.daemon_pids(node.data), 60)
@@ -33,9 +33,9 @@ def end(node):
 def by_command(voter, node, void, good):
     t.ok(node.wait_for_log(ADVICE), "a learner without a join token says that it has missed the key")
     code, said = join(node, void)
-    t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with a void join token")
+    t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with an invalid join token")
     code, said = join(node, good)
-    t.same((code, "has joined" in said, grants(node)), (0, True, True), "lockfs join joins anew with a good join token")
+    t.same((code, "has joined" in said, grants(node)), (0, True, True), "lockfs join rejoins with a good join token")
     before = identity(node)
     t.same((join(node, good)[0], identity(node)), (0, before), "a second lockfs join keeps the new identity")
     end(node)
@@ -50,14 +50,14 @@ def test():
     grants(uninvited.restart())
     uninvited.pause()
     invited.stop()
-    voter.restart()  # what it sends from now on does not reach the stopped machine
+    voter.restart()  # closes the connection, so the paused node misses what follows
     grants(voter)
     t.ok(any(voter.member("rekey")[0] == 0 for _ in range(3)), "the cluster gets a new key")
     good = voter.new_join_token("add", "--learner", "--uses", "9")
     invited.spawn("--join", good)
     uninvited.resume()
-    t.ok(grants(invited), "a learner that starts with a good join token joins anew")
-    t.ok(invited.wait_for_log("member remove"), "a learner that has joined anew says how its former record is removed")
+    t.ok(grants(invited), "a learner that starts with a good join token rejoins")
+    t.ok(invited.wait_for_log("member remove"), "a learner that has rejoined says how its former record is removed")
     by_command(voter, uninvited, void, good)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A voter's disk damages or loses the end of its log, or is rolled back: no grant is forgotten, and the cluster comes back."""
+"""Corrupts, erases or rolls back the end of a voter's log, and restarts it. The cluster must recover without forgetting
+a grant. Where that is impossible, the nodes that have applied the lost entries must stop and say why."""
 
 import glob
 import os
@@ -17,7 +18,7 @@ HAS_AGAIN = "its vote counts as usual again"
 
 
 def batches(node):
-    """The newest file of the log, and where each of its batches begins and ends: see wal_internal.h."""
+    """Returns the newest log file that has records, and the start and end offset of each batch (see wal_internal.h)."""
     for name in sorted(glob.glob(node.data + "/log-*[0-9]"), reverse=True):
         with open(name, "rb") as file:
             data = file.read()
@@ -95,7 +96,7 @@ def under_its_leader(cluster):
 
 
 def everywhere(cluster):
-    """What a loss of power may leave looks the same."""
+    """Damages the last write on all voters, which looks the same as a power failure of the whole cluster."""
     for node in cluster:
         node.kill()
     for node in cluster:
@@ -113,7 +114,7 @@ def save_disk(node):
 
 
 def boot(node, saved):
-    """The files keep their inodes, as in a snapshot of a virtual machine."""
+    """Restores the saved files in place, as a virtual machine's snapshot would, and starts the daemon."""
     for name, content in saved.items():
         pathlib.Path(name).write_bytes(content)
     v.new_boot_id(node)
@@ -124,20 +125,20 @@ def boot(node, saved):
 
 def rolled_back(cluster):
     leader = cluster.leader()
-    victim, witness = cluster.others(leader)
+    victim, peer = cluster.others(leader)
     saved = save_disk(victim)
     grant(victim, "seen")
-    time.sleep(2.5)  # for a ping of the victim
-    cluster.isolate(witness)
+    time.sleep(2.5)  # until the victim has reported its log position in a ping
+    cluster.isolate(peer)
     holder, first = grant(leader, "unseen")
     victim.kill()
     cluster.isolate(leader)
-    witness.stop()
-    witness.start()
-    cluster.heal_link(victim, witness)
+    peer.stop()
+    peer.start()
+    cluster.heal_link(victim, peer)
     since = boot(victim, saved)
-    t.ok(says(victim, since, "is out of date, and is retired"), "a peer reveals a rollback, also after its own restart")
-    t.ok(not t.comes_true(lambda: witness.state()["leader"] != "-", 2),
+    t.ok(says(victim, since, "is out of date, and is retired"), "a peer reveals a rollback, even after its own restart")
+    t.ok(not t.comes_true(lambda: peer.state()["leader"] != "-", 2),
          "the rolled-back voter and a peer that lacks a grant elect nobody")
     cluster.heal()
     t.ok(v.serves(victim) and v.has_members(victim, *cluster), "the rolled-back voter is replaced when the third one is reached")
@@ -150,7 +151,7 @@ def rolled_back_undetected(cluster):
     leader = cluster.leader()
     victim, other = cluster.others(leader)
     cluster.isolate(other)
-    # A ping that waits in the old connection would reveal the later position when the cut ends.
+    # Wait until the connection is closed. A ping queued in it would reveal the later log position after the cut.
     t.wait_until(lambda: "down" in victim.members()[other.name])
     saved = save_disk(victim)
     grant(leader, "forgotten")

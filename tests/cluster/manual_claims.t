@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Manual claims outlive their process, their member, the end of all daemons, a recovery and a restore,
-and end when their time is over, whoever leads (rule C27)."""
+"""Manual claims survive the exit of their process, the removal of their node, a restart of all daemons, a recovery and
+a restore. They expire after their time limit, even if the leader changes (rule C27)."""
 
 import fcntl
 import os
@@ -11,7 +11,7 @@ import time
 import cluster_test as c
 import lockfs_test as t
 
-# Claims and the leader must outlast a busy machine.
+# These timeouts are long enough that a busy machine causes neither lost claims nor elections.
 OPTIONS = ("--ttl", "10", "--election-ms", "300", "--heartbeat-ms", "50")
 
 
@@ -75,7 +75,7 @@ def users(node):
     user.setuid(1234)
     fd = user.open(node.path("db", "a"), os.O_RDONLY)
     t.same((t.outcome(user.keep, fd, b"ops"), t.outcome(user.give_back, fd, b"ops")), ("EACCES", "EACCES"),
-           "a user who may not claim can neither keep nor give back")
+           "a user who may not take the lock can neither take nor release a manual claim")
     node.shared_agent().chmod(node.path("db"), 0o777)
     t.fails("ENODATA", "giving back another user's manual claim", user.give_back, fd, b"ops", token)
     user.kill()
@@ -110,7 +110,7 @@ def learner(cluster, node, voter):
         cluster.wait_ready(node)
 
     join_anew()
-    t.same(give_back(node, ("db", "a"), b"ops"), "EPERM", "a learner does not end what a voter has kept")
+    t.same(give_back(node, ("db", "a"), b"ops"), "EPERM", "a learner cannot release a voter's manual claim")
     t.same(renew(node, "db", manual(voter)[0]), 77, "a learner does not renew a voter's lock by its token")
     token = take(node, ("reboot",), b"web3")
     node.stop()
@@ -118,12 +118,12 @@ def learner(cluster, node, voter):
     join_anew()
     t.same(renew(node, "reboot", token), 0, "a learner renews the lock of a former learner by its token")
     t.same(give_back(node, ("reboot",), b"web3"), token,
-           "a machine gives its manual claim back after it has joined anew")
+           "a machine gives its manual claim back after it has rejoined")
     node.kill()
 
 
 def namesakes(cluster, node, voter):
-    """One node plays several machines of one name, each with its own data directory."""
+    """Simulates several machines with the same name, by starting one node with different data directories."""
     def boot(data):
         os.rename(data, node.data)
         node.start("--name", "app", "--join", cluster.join_token("--ephemeral"))
@@ -152,12 +152,14 @@ def namesakes(cluster, node, voter):
         t.same((tool(*lock, "--renew")[0], tool("unlock")[0]), (70, 75), what + " with the holder's name neither renews nor ends its lock")
         halt(data)
     boot(first)
-    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0), "a machine that has joined anew renews its lock and gives it back")
+    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0),
+           "a machine that has rejoined renews its lock and gives it back")
     taken = tool(*lock, "--holder", "root@app")
     halt(first)
     os.unlink(first + "/tags")
     boot(first)
-    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0), "a machine from before tags renews its lock and gives it back")
+    t.same((tool(*lock, "--renew"), tool("unlock")[0]), (taken, 0),
+           "a node without the file `tags` renews and releases its lock")
     node.kill()
 
 
@@ -176,7 +178,7 @@ def expiry(cluster):
 
 
 def unnamed(node):
-    """A new member is named a moment after it begins to serve. Its number must not become a holder."""
+    """A new member gets its name just after it starts to serve. `lockfs lock` must not use its ID as the holder."""
     status, early = node.path(".lockfs", "status"), t.base() + "/status"
     t.put(early, "node 7\nunnamed 1\n", t.PLAIN)
     node.init.run("mount", "--bind", early, status)

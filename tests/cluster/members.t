@@ -27,7 +27,7 @@ t.AGENT_CALLS.update(health=health)
 
 
 def wait_for(node, *expected):
-    """Until exactly these machines are members, and vote."""
+    """Waits until exactly these nodes are members, and all of them are voters."""
     def found():
         return {name: (row[0], row[3].split(":")[0]) for name, row in node.members().items()}
     wanted = {other.name: ("voter", other.address()) for other in expected}
@@ -63,7 +63,7 @@ def hangs(one, three):
 def disk_is_lost(cluster, one, two, three):
     three.kill()
     shutil.move(three.data, three.data + ".old")
-    t.same(three.start_refused()[0], t.EXIT_REFUSED, "a voter without its data begins no cluster of its own")
+    t.same(three.start_refused()[0], t.EXIT_REFUSED, "a voter without its data creates no cluster of its own")
     three.start("--join", two.new_join_token("replace", "node3"))
     cluster.wait_ready(three)
     wait_for(one, one, two, three)

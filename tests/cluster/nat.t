@@ -1,11 +1,11 @@
 #!/usr/bin/python3 -B
-"""Behind a router that masquerades, learners work, and a machine that may vote is told that it cannot join."""
+"""Learners work behind a masquerading router. A node that could become a voter is refused there, and is told why."""
 
 import cluster_test as c
 import lockfs_test as t
 import supervised_test as s
 
-# A busy machine must not cost a claim. Connections are given up after a second.
+# The TTL is long enough for a busy machine. A dead connection is closed after one second.
 SETTINGS = ("--ttl", "20", "--election-ms", "500", "--heartbeat-ms", "100")
 
 
@@ -48,7 +48,7 @@ def test():
     t.same((hidden.wait(60), "cannot connect to this machine at %s:%d" % (nat.address(), c.PORT) in hidden.log()),
            (t.EXIT_REFUSED, True), "a machine that may vote and cannot be reached is refused, and told why")
     t.same(len(cluster.leader().members()), 5, "a machine that was refused behind NAT has not become a member")
-    # The address of a container is that of its host, where another lockfsd may have the port.
+    # A container may advertise its host's address, where a different lockfsd may be listening.
     code, said = hidden.start_refused("--join", for_voter, "--address", "%s:%d" % (voters[0].address(), c.PORT), timeout_s=60)
     t.same((code, "cannot connect to this machine" in said), (t.EXIT_REFUSED, True),
            "another daemon at the given address does not pass for the joining machine")

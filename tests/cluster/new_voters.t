@@ -13,7 +13,7 @@ def test():
     cluster = c.Cluster(*c.QUICK, count=5)
     first, second, present, cut_off, down = cluster
     cluster.start(first)
-    # The name leads to whichever machine votes, like that of a service.
+    # Like a service's DNS name, this name always resolves to the current voter.
     hosts = down.data + ".hosts"
     t.put(hosts, "%s locks.example\n" % first.address(), t.PLAIN)
     down.init.run("mount", "--bind", hosts, "/etc/hosts")

@@ -16,7 +16,7 @@ LOCKFS = t.BUILD + "/lockfs"
 
 
 class Machine:
-    """Its commands see a configuration of their own in /etc, and no systemd."""
+    """Runs commands with a private /etc for their configuration, and with systemd hidden."""
 
     def __init__(self, port):
         self.root = tempfile.mkdtemp(dir=t.base())
@@ -57,11 +57,11 @@ class Machine:
         return int(t.cat(self.data + "/lock") or 0) if os.path.exists(self.data + "/lock") else 0
 
     def end(self):
-        """For a daemon that `lockfs join` has started."""
+        """Stops the daemon, if `lockfs join` has started one."""
         if self.worker() and os.path.exists("/proc/%d" % self.worker()):
-            server = os.pidfd_open(self.worker())
-            signal.pidfd_send_signal(server, signal.SIGTERM)
-            select.select([server], [], [], 60 * t.SLOW)
+            worker = os.pidfd_open(self.worker())
+            signal.pidfd_send_signal(worker, signal.SIGTERM)
+            select.select([worker], [], [], 60 * t.SLOW)
 
 
 def stop(service):

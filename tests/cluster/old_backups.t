@@ -32,8 +32,8 @@ def owner_and_mode(path):
 
 
 def lasting_lines(text):
-    """Leaves out the time, the counter of tokens, the checksum, and manual locks, whose time runs. Zeros at the end
-    of a line are optional."""
+    """Returns the lines of a backup that a restore must preserve: all but the time, the token counter, the checksum and
+    the manual locks, whose remaining time changes. Trailing zero fields are optional, and are removed."""
     return [re.sub("( 0)+$", "", line) for line in text.splitlines()
             if line.split()[0] not in ("time", "token", "end", "manual")]
 

@@ -15,8 +15,8 @@ TTL_S = 5
 
 LOCKFS = os.path.join(t.BUILD, "lockfs")
 ROUND_TRIP_MS = 400
-# The kernel makes one file at a time, and each takes a round trip at least. So the last job
-# waits for longer than the 15 seconds for which the tool lets a node be silent.
+# The kernel creates the files of a directory one at a time, and each takes at least a round trip. With this many jobs,
+# the last waits for longer than the tool's 15-second timeout for an unresponsive node.
 JOBS = 45
 
 
@@ -28,7 +28,7 @@ def set_clock(ahead_s):
 
 
 def start(node, line):
-    """Returns a function that waits for the status of the line, and for what cron would mail."""
+    """Starts a shell command. Returns a function that waits for it, and returns its status and what cron would mail."""
     log = "%s.%d" % (node.log_path, time.monotonic_ns())
     line = "PATH=%s:/usr/bin; %s" % (t.BUILD, line.replace("/locks/", node.mount + "/"))
     process = c.Process(node.init, ["/bin/sh", "-c", "cd %s; %s" % (t.base(), line)], log,
@@ -38,7 +38,8 @@ def start(node, line):
 
 @t.without_fencing("the job has to end in the last second of its lease, when it would be paused")
 def success_in_doubt(cluster, node):
-    """The job ends between the last second of its lease and SIGTERM. Its unlock is then answered soon, by the loss."""
+    """The job exits in the last second of its lease, before it would get SIGTERM. The node is cut off, so the unlock
+    completes only because the lock is lost."""
     job = start(node, "%s/lockfs run --once-per day --attempts 1 /locks/doubt -c "
                       "'mkdir begun; until [ -e end ]; do sleep 0.02; done'" % t.BUILD)
     t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
@@ -54,7 +55,7 @@ def success_in_doubt(cluster, node):
 
 
 def dying_machine():
-    """README's line for cron on three machines, of which the first dies in the job; and `lockfs run --ttl`."""
+    """Runs README's cron line on three machines, and kills the first during the job. Also tests `lockfs run --ttl`."""
     line = documents.only_block("README.md", "crontab").strip().split(None, 5)[5]
     with open(t.base() + "/nightly.sh", "w") as file:
         file.write("#!/bin/sh\necho >>ran; mkdir first 2>/dev/null && sleep 1000; true\n")
@@ -146,7 +147,7 @@ def first_entries(node):
         start_run(node, "--once-per", "month", node.path("first%d" % before))()
         return int(node.state()["applied_index"]) - before
 
-    # The cluster may log something of its own meanwhile.
+    # Retry, because the cluster may add unrelated log entries meanwhile.
     t.ok(t.comes_true(lambda: count() == 6, 20),
          "a first job logs its file, the grant, the run's beginning, the file's name, the run's end and the release")
 
@@ -157,12 +158,12 @@ def crowd(node):
             for number in range(JOBS)]
     late = start_run(node, "--timeout", "15", "--once-per", "month", node.path("late"))
     t.same({job() for job in jobs}, {(0, "")}, "all jobs run, although their locks are new")
-    t.ok(time.monotonic() - began > 15, "the last job has stood in line for more than 15 seconds")
-    t.ok("no answer" not in late()[1], "a job whose --timeout ends in the line blames no daemon")
+    t.ok(time.monotonic() - began > 15, "the last job has been queued for more than 15 seconds")
+    t.ok("no answer" not in late()[1], "a job whose --timeout expires in the queue does not blame the daemon")
 
 
 def simultaneous_jobs():
-    """Jobs that cron starts at once on a distant machine all run, however long they stand in line."""
+    """Jobs that cron starts at once on a distant machine all run, however long they are queued."""
     cluster = c.Cluster("--election-ms", "5000", "--ttl", "120", slow=True,
                         always=("--op-timeout", "60")).start()
     leader = cluster.leader()

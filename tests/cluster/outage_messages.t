@@ -11,10 +11,8 @@ OP_TIMEOUT = "2s"
 
 
 def end_growth(node):
-    """
-    The log gets no third segment, since a directory has its name. On disks that are really full, as in
-    full_disk.t, a log may get the room that a snapshot frees, and the others could not follow it.
-    """
+    """Keeps the log from growing, by putting a directory in the place of its third segment. With really full disks, as
+    in full_disk.t, one log might get space that a snapshot frees, and run ahead of the others."""
     t.ok(t.comes_true(lambda: os.path.exists(node.data + "/log-%016d" % 2)), node.name + " has its spare segment")
     obstacle = node.data + "/log-%016d.new" % 3
     os.mkdir(obstacle)
@@ -47,7 +45,7 @@ def top(node):
 
 
 def comes(where, *texts, look=top):
-    """Returns whether `lockfs top` comes to show all of the texts."""
+    """Waits until `lockfs top` shows all of the texts. Returns False on a timeout."""
     shown = []
 
     def there():
@@ -75,7 +73,7 @@ def restart(cluster, node, op_timeout):
 
 
 def elections(cluster):
-    """The election lasts until the two survivors reach each other, and no request times out in it."""
+    """Prolongs an election by disconnecting the two surviving nodes. A long --op-timeout keeps requests waiting."""
     node = cluster.followers()[0]
     restart(cluster, node, "10m")
     leader = cluster.leader()
@@ -98,7 +96,7 @@ def elections(cluster):
     t.ok(t.comes_true(lambda: screen("quits") == ""), "q ends top, although the daemon hangs with its request")
     node.thaw()
     code, said = run(node, "-w 1s", node.path("elected"), "true")
-    t.ok(code == 69 and "an election" in said, "run -w does not take the lock for held: " + said)
+    t.ok(code == 69 and "an election" in said, "run -w reports the election, not a held lock: " + said)
     waits.begin("shell", "%s run --retry-every 200ms %s -- echo ran" % (LOCKFS, node.path("elected")))
     cluster.heal()
     result = waits.finish()
@@ -126,7 +124,7 @@ def no_majority(cluster):
         other.kill()
     t.ok(comes(node, "NO NEW LOCKS HERE: no quorum", "lockfs doctor", "as far as this node knows",
                "down: " + ", ".join(other.name for other in dead)),
-         "top says that there is no majority, who is down, and what to do")
+         "top says that there is no quorum, who is down, and what to do")
     result = job.finish()
     t.ok(result.returncode == 70 and "no quorum" in result.stderr and "lockfs doctor" in result.stderr,
          "run ends its command, and says where to look: " + result.stderr.strip())
@@ -134,17 +132,17 @@ def no_majority(cluster):
     for options in ("-n", "-w 3s"):
         code, said = run(node, options, node.path("free"), "true")
         t.ok(code == 69 and "no quorum" in said,
-             "run %s without a majority exits with 69, and says why: %s" % (options, said))
+             "run %s without a quorum exits with 69, and says why: %s" % (options, said))
     code, said = run(node, "--verbose", "-w 2s", node.path("held"), "true")
-    t.ok(code in (69, 75) and "no quorum" in said, "run on a held lock names the missing majority: " + said)
+    t.ok(code in (69, 75) and "no quorum" in said, "run on a held lock names the missing quorum: " + said)
     patient = node.agent()
     patient.begin("shell", "%s run --retry-every 500ms %s -- echo ran" % (LOCKFS, node.path("patient")))
-    t.ok(not patient.ready(1), "run --retry-every waits without a majority")
+    t.ok(not patient.ready(1), "run --retry-every waits without a quorum")
     for other in dead:
         other.start()
     result = patient.finish()
     t.same((result.returncode, result.stdout), (0, "ran\n"),
-           "run --retry-every runs its command when the majority is back")
+           "run --retry-every runs its command when the quorum is back")
     cluster.wait_ready()
     t.ok(comes(node, "serving; leader node"), "top says that all is well")
     holder.kill()
@@ -156,7 +154,7 @@ def full_disks(cluster):
     obstacles = [end_growth(each) for each in cluster]
     writer = node.agent()
     writer.begin("use_up", node.unlimited("big")).finish(200)
-    # The end of that claim has given back the room that was reserved for it.
+    # Releasing that claim has freed the space that was reserved for it. Use that up too.
     t.wait_until(lambda: t.outcome(writer.chmod, node.mount, 0o1777) == "ENOSPC")
     for each in cluster:
         t.ok(comes(each, "NO NEW LOCKS HERE: the leader's disk is full: free up space"),
@@ -175,10 +173,8 @@ def full_disks(cluster):
 
 
 def run_and_top():
-    """
-    What `lockfs run` and `lockfs top` say while the nodes elect a leader, have no majority, or have full disks: it
-    is true, and tells what to do.
-    """
+    """`lockfs run` and `lockfs top` report an election, a missing quorum and full disks correctly, and say what to
+    do."""
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", OP_TIMEOUT))
     cluster.start()
     cluster.leader().make_unlimited()
@@ -193,7 +189,7 @@ def status(node):
 
 
 def holders_and_status():
-    """`holders` in the root and `lockfs status` on three machines, and when the majority is lost."""
+    """Checks the root's `holders` file and `lockfs status`, before and after the quorum is lost."""
     cluster = c.Cluster(always=("--op-timeout", "1"))
     cluster.start()
     leader = cluster.leader()
@@ -206,11 +202,11 @@ def holders_and_status():
     leader.kill()
     other.kill()
     t.ok(t.comes_true(lambda: status(follower)[1]["locking"].startswith("FAILS: no quorum")),
-         "status says that locking fails without a majority")
+         "status says that locking fails without a quorum")
     code, lines = status(follower)
     t.same((code, lines["held"], lines["state"]), (0, "unknown", "stalled"),
-           "status succeeds without a majority, and counts no holders")
-    t.fails("ETIMEDOUT", "a read of the root's `holders` without a majority", follower.cat, "holders")
+           "status succeeds without a quorum, and counts no holders")
+    t.fails("ETIMEDOUT", "a read of the root's `holders` without a quorum", follower.cat, "holders")
 
 
 def test():

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Tests network partitions, and a network that drops large packets."""
+"""Tests long, short and one-way network partitions, and a network that drops large packets. A holder that is cut off
+must learn of its loss before another node gets the lock."""
 
 import os
 import re
@@ -11,18 +12,18 @@ import cluster_test as c
 import lockfs_test as t
 
 OP_TIMEOUT_S = 1
-# LIMIT_PEER_TIMEOUT_MS, and a cut that is much shorter.
+# The value of LIMIT_PEER_TIMEOUT_MS in seconds, and the length of a cut that is too short to reach it.
 TIMEOUT_S, BLINK_S = 1, 0.25
 
 
 class Holder:
-    """Holds a lock, in each way that it can be told of a loss."""
+    """Holds a lock, and watches for its loss in every supported way."""
 
     def __init__(self, node, *names):
         self.node, self.names = node, names
         self.agent = node.agent()
         self.fd = self.agent.open(node.path(*names), os.O_CREAT | os.O_EXCL | os.O_RDWR, 0o666)
-        # Without a majority it cannot be opened.
+        # Open `token` now, because that is impossible without a quorum.
         self.token = self.agent.open(node.path(*names[:-1], "token"), os.O_RDONLY)
         self.number = self.agent.token_of(self.fd)
         self.agent.on_loss(self.fd, signal.SIGUSR1)
@@ -33,7 +34,7 @@ class Holder:
         return c.token_or_errno(self.agent, self.fd)
 
     def check_loss(self, name):
-        """Each of these is asked after somebody else was granted the lock."""
+        """Checks that every method reports the loss. Call this after the lock was granted to another process."""
         agent, fd = self.agent, self.fd
         t.same(self.says(), "ESTALE", name + ": the ioctl for the token of a lost claim fails with ESTALE")
         t.ok(signal.SIGUSR1 in agent.signals_seen(), name + ": the holder of a lost claim gets its signal")
@@ -74,12 +75,12 @@ def minority(cluster, alone, name):
     far = Holder(others[0], t.UNLIMITED, "far")
     waiter = alone.agent()
     fw = waiter.plain(alone.path("queue"))
-    blocker = others[1].agent()
-    fb = blocker.flock_file(others[1].path("queue"), t.EXCLUSIVE)
+    queue_holder = others[1].agent()
+    fb = queue_holder.flock_file(others[1].path("queue"), t.EXCLUSIVE)
     waiter.begin("flock", fw, t.EXCLUSIVE)
     t.ok(t.comes_true(lambda: others[0].rows("waiters")), name + ": a waiter is queued before the cut")
     b = others[1].agent()
-    # Nothing but renewals must be what keeps it: the grant is longer ago than a TTL.
+    # Wait longer than one TTL, so that only renewals keep the lock.
     granted = time.monotonic()
     t.wait_until(lambda: time.monotonic() > granted + 1.5 * c.TTL_S)
     ghost = alone.agent()
@@ -88,7 +89,7 @@ def minority(cluster, alone, name):
     ghost.begin("flock", fg, t.EXCLUSIVE | t.NONBLOCK)
     t.same(holder.says(), holder.number, name + ": a cut-off holder holds for the rest of its lease")
     got, took = c.acquires_within(b, others[1].path("job", "x"), c.FAILOVER_S)
-    said = holder.says()  # asked when the other had its answer
+    said = holder.says()  # ask immediately after the other node's grant
     t.ok(isinstance(got, int), name + ": the majority gets the lock of a cut-off holder")
     t.same(said, "ESTALE", name + ": a cut-off holder gets ESTALE before the next grant")
     t.ok(took >= c.TTL_S / 2, name + ": the next grant waits for the cut-off holder's lease: %.2f s" % took)
@@ -100,32 +101,32 @@ def minority(cluster, alone, name):
     t.wait_until(lambda: c.try_acquire(alone.shared_agent(), alone.unlimited("y")) == "ETIMEDOUT")
     began = time.monotonic()
     t.same([c.try_acquire(alone.shared_agent(), alone.unlimited("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
-           name + ": O_EXCL without a majority fails with ETIMEDOUT")
+           name + ": O_EXCL without a quorum fails with ETIMEDOUT")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
          name + ": after the first timeout calls fail at once: five in %.3f s" % (time.monotonic() - began))
-    t.ok(alone.wait_for_log("no quorum"), name + ": the log of the cut-off node says that there is no majority")
-    t.fails("ETIMEDOUT", name + ": mkdir without a majority", alone.shared_agent().mkdir, alone.path("new"))
-    t.fails("ESTALE", name + ": the loser's read of `token` by its path",
+    t.ok(alone.wait_for_log("no quorum"), name + ": the log of the cut-off node says that there is no quorum")
+    t.fails("ETIMEDOUT", name + ": mkdir without a quorum", alone.shared_agent().mkdir, alone.path("new"))
+    t.fails("ESTALE", name + ": the former holder's read of `token` by its path",
             holder.agent.cat, alone.path("job", "token"))
     t.fails("ETIMEDOUT", name + ": another process's read of `token` on the cut-off node",
             alone.shared_agent().cat, alone.path("job", "token"))
-    t.fails("ETIMEDOUT", name + ": a read of `holders` without a majority",
+    t.fails("ETIMEDOUT", name + ": a read of `holders` without a quorum",
             alone.shared_agent().cat, alone.path("job", "holders"))
     t.ok(alone.state()["role"] != "leader", name + ": the cut-off node is not the leader")
-    t.ok("index" in alone.cat(".lockfs", "locks"), name + ": .lockfs/locks can be read without a majority")
-    t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": the metrics can be read without a majority")
-    t.ok(not waiter.ready(), name + ": a flock waiter goes on waiting without a majority")
+    t.ok("index" in alone.cat(".lockfs", "locks"), name + ": .lockfs/locks can be read without a quorum")
+    t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": the metrics can be read without a quorum")
+    t.ok(not waiter.ready(), name + ": a flock waiter keeps waiting without a quorum")
 
     t.ok(t.comes_true(lambda: all(misses(alone, other) for other in others)),
          name + ": the cut-off node logs that it cannot reach the others")
     cluster.heal()
     t.ok(t.comes_true(alone.serves, 30), name + ": the node serves again after the cut")
     t.ok(t.comes_true(lambda: "answered again" in alone.log().rpartition("no quorum")[2]),
-         name + ": the log says that the majority has answered again")
+         name + ": the log says that the quorum has answered again")
     t.ok(t.comes_true(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
          name + ": all nodes log that they reach each other again")
     t.same(holder.says(), "ESTALE", name + ": a lost claim stays lost after the cut")
-    t.fails("ESTALE", name + ": the loser's read of `token` after the cut",
+    t.fails("ESTALE", name + ": the former holder's read of `token` after the cut",
             holder.agent.cat, alone.path("job", "token"))
     t.same([row.node for row in alone.rows("job", "holders")], [others[1].name],
            name + ": the node lists the new holder after the cut")
@@ -133,12 +134,12 @@ def minority(cluster, alone, name):
     t.ok(fd, name + ": a lock whose request timed out is free after the cut")
     t.same(c.token_or_errno(ghost, fg), "ENODATA", name + ": the handle of a request that timed out holds nothing")
     ghost.kill()
-    blocker.flock(fb, t.UNLOCK)
+    queue_holder.flock(fb, t.UNLOCK)
     t.same(t.outcome(waiter.finish, 30), None, name + ": a waiter from before the cut gets the lock")
     t.ok(waiter.token_of(fw) > holder.number, name + ": a waiter from before the cut gets a larger token")
     for one in (holder, far):
         one.end()
-    for agent in (waiter, blocker, b):
+    for agent in (waiter, queue_holder, b):
         agent.kill()
     cluster.wait_ready()
 
@@ -220,7 +221,7 @@ def blinks(cluster):
         got, took = c.acquires_within(a, alone.unlimited("y"), c.FAILOVER_S)
         t.ok(isinstance(got, int), "a node grants locks again after a brief cut, in %.2f s" % took)
         a.close(got)
-        # On a busy machine TCP repeats what was lost too late, now and then.
+        # On a busy machine, TCP occasionally retransmits too late, and the connection is replaced.
         if in_time and connects(cluster) == before:
             done += 1
         elif in_time:
@@ -270,7 +271,7 @@ def cuts():
 
 
 def wrong_mtu():
-    """No node counts on a voter that large packets do not reach."""
+    """A voter that does not receive large packets is reported as stuck, and does not count towards fault tolerance."""
     cluster = c.Cluster().start()
     leader = cluster.leader()
     sound, deaf = cluster.others(leader)

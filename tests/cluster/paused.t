@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A node whose hardware clock shows that its machine was paused takes that time off its lease."""
+"""A node whose hardware clock shows that its machine was paused subtracts that time from its lease. A preloaded library
+fakes the hardware clock."""
 
 import os
 import signal
@@ -35,7 +36,7 @@ def hold(node):
 
 
 def after_reading(agent, fd):
-    """What a holder is told when its node has read the hardware clock again."""
+    """Waits for the node to read the hardware clock again, and returns the holder's remaining lease or an errno."""
     time.sleep(0.3 * t.SLOW)
     return t.outcome(agent.lease_of, fd)
 
@@ -48,9 +49,11 @@ def test():
 
     for ahead_s, what in ((0, "is set ahead to the system time"), (-7200, "is set back")):
         set_rtc(node.number, ahead_s)
-        t.ok(isinstance(after_reading(*holder), int) and NOTICED not in node.log(), "a clock that %s is no pause" % what)
+        t.ok(isinstance(after_reading(*holder), int) and NOTICED not in node.log(),
+             "a clock that %s does not count as a pause" % what)
     os.unlink(rtc_file(node.number))
-    t.ok(isinstance(after_reading(*holder), int) and NOTICED not in node.log(), "a clock that fails is no pause")
+    t.ok(isinstance(after_reading(*holder), int) and NOTICED not in node.log(),
+         "a clock that fails does not count as a pause")
 
     cluster.isolate(node)
     set_rtc(node.number, -7200 + 200)

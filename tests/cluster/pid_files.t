@@ -1,12 +1,13 @@
 #!/usr/bin/python3 -B
-"""However a script puts its PID under a lockfile's name, other nodes are refused, and the script is paused before they
-can take over. Data, copies and PIDs that are only information stay, and their writers run on."""
+"""Scripts put their PID into a lockfile in many different ways. In each case, other nodes must be refused, and the
+script must be paused before they can take over. Files with data, copies or merely informational PIDs must not expire,
+and their writers must keep running."""
 
 import fenced_test as f
 import programs_test as p
 from cluster_test import t
 
-# These scripts take the lockfile $F. Another node has left a stale one for those whose name says so.
+# These scripts take the lockfile $F. Those named "stale..." find a stale lockfile from another node there.
 HOLDERS = {
     "plain.pid": "echo $$ >$F",
     "pid": "printf '%10d' $$ >$F",

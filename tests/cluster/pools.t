@@ -8,7 +8,7 @@ import lockfs_test as t
 import supervised_test as s
 
 LOCKFS = t.BUILD + "/lockfs"
-# A flock outside lockfs stands for the device. The shell reports its number, or that the device is in use.
+# Each slot stands for a device, modelled by a local flock. The script prints its slot, and "shared" if that is in use.
 USE = 'exec 9>"$BASE/device-$LOCKFS_SLOT"; flock -n 9 || echo shared; echo "slot $LOCKFS_SLOT"; exec sleep %s'
 
 
@@ -22,7 +22,7 @@ class Holder:
                                  self.log_path, {"BASE": t.base()})
 
     def slot(self):
-        """Waits for the command. Returns its number, or all that was said if the device was not its own."""
+        """Waits for the command to start. Returns its slot number, or its whole output if the slot was in use."""
         t.wait_until(lambda: "slot" in t.cat(self.log_path), 60)
         said = t.cat(self.log_path)
         return int(said.split()[1]) if said.startswith("slot ") else said
@@ -40,7 +40,7 @@ def crowd(cluster):
 
 
 def made_and_removed(cluster):
-    """A renewal of nothing creates the pool, fails, and removes it again under the feet of the other nodes."""
+    """Renewing a lock that is not held creates the pool, fails, and removes it again. All nodes do that at once."""
     script = "for i in $(seq 40); do %s lock --slots 2 --renew --reason x %s 2>&1; done"
     agents = [node.agent() for node in cluster]
     for agent, node in zip(agents, cluster):

@@ -17,11 +17,11 @@ import lockfs_test as t
 import programs_test as p
 
 AT_ONCE = 4  # More programs that start together could starve the daemons of a small machine.
-HOLDS = 4 if t.FULL else 2  # So often each node gets the lock of each program under contention.
-LOCKFILE_S = int(p.TTL[1]) + 15  # So long after a cut another machine can get a lockfile.
+HOLDS = 4 if t.FULL else 2  # How often each node must get each program's lock under contention.
+LOCKFILE_S = int(p.TTL[1]) + 15  # The time after a cut at which another node can take a lockfile.
 
-# A script that takes and gives a lock until it has had it HOLDS times. Some programs kill their
-# process group, so each try has its own.
+# This script takes and releases a lock HOLDS times. Each attempt has its own process group, because some programs kill
+# theirs.
 CONTENDER = """
 for ((tries = 0, holds = 0; holds < HOLDS && SECONDS < 120; tries++)); do
     export SAYS=$COUNTS/$HOSTNAME-$tries
@@ -45,7 +45,7 @@ rmdir "$COUNTS/inside"
 
 
 class Row(collections.namedtuple("Row", "way place process machine fenced fence pattern")):
-    """A way with what the manual says of it. Each part of the test has a file of its own."""
+    """A LockMethod, with its row from the table. Each part of the test locks a different file."""
 
     def file(self, part):
         return part + "-" + self.way.file
@@ -73,7 +73,7 @@ def read_table():
 
 
 def side_by_side(rows, start, has_ended):
-    """Yields each row with what start(row) has returned, once has_ended() says so of these two."""
+    """Calls start(row) for AT_ONCE rows at a time. Yields each (row, result) once has_ended(row, result) is true."""
     left, running = list(rows), []
     while left or running:
         while left and len(running) < AT_ONCE:
@@ -99,7 +99,7 @@ def set_patterns(rows, node):
 
 
 def hold(rows, node, part):
-    """The programs that need no pattern lock first, so that they cannot profit from that of another."""
+    """Lets all programs take their locks. Those that need no `lockfiles` pattern go first, while none is set."""
     runs = []
     for group in ([row for row in rows if not row.pattern], [row for row in rows if row.pattern]):
         set_patterns(group, node)
@@ -120,7 +120,8 @@ def try_once(rows, node, part):
 
 
 def expect(rows, node, part, when, wanted):
-    """The locks that become free are awaited first, so the others have had as much time."""
+    """Checks that each lock is "free" or "stays", as wanted(row) says. It waits for the free ones first, so that the
+    others have had just as long to be released by mistake."""
     refused = {row: None for row in rows if wanted(row) == "free"}
 
     def all_are_free():
@@ -139,10 +140,8 @@ def expect(rows, node, part, when, wanted):
 
 
 def contend(rows, nodes):
-    """
-    Both nodes contend for each lock. That both get it also shows that only the other's lock refused
-    them.
-    """
+    """Lets both nodes contend for each lock. Both must get it, which also proves that the earlier refusals were caused
+    by the lock and not by some error."""
     count = t.base() + "/count"
     with open(count, "w") as file:
         file.write(COUNT)
@@ -163,12 +162,12 @@ def contend(rows, nodes):
                                         lambda _, contenders: None not in [one.poll() for one in contenders]):
         if not t.same(([one.returncode for one in contenders], os.path.exists(counts(row) + "/overlaps")),
                       ([0, 0], False),
-                      row.way.label + " under contention: both nodes hold, and never beside each other"):
+                      row.way.label + " under contention: both nodes get the lock, but never at the same time"):
             t.note(t.cat(counts(row) + "/log")[-1000:])
 
 
 def cut_off(cluster, node, rows, runs, setting):
-    """A program runs on if one of its ways does."""
+    """Cuts off the node, and checks which programs keep running. A program counts if any of its variants does."""
     t.same([run.way.label for run in runs if not run.works()], [], "all programs work before the cut")
     cluster.isolate(node)
     time.sleep(LOCKFILE_S)
@@ -185,7 +184,7 @@ def cut_off(cluster, node, rows, runs, setting):
 
 
 def separate_pids(cluster):
-    """A program that looks for another machine's process must not find one of its own by chance."""
+    """Gives each machine its own range of PIDs, so that a remote holder's PID never matches a local process."""
     step = int(t.cat("/proc/sys/kernel/pid_max")) // 4
     for node in cluster:
         node.shared_agent().put("/proc/sys/kernel/ns_last_pid", str(node.number * step))

@@ -21,7 +21,7 @@ def sh(node, script, name):
 
 
 def flock_options(one, two):
-    """What flock(1) can say, while another node holds."""
+    """Checks the exit status of flock(1) with various options while another node holds the lock."""
     def says(node, options, command="true"):
         return p.run(node, 'flock %s "$F" %s' % (options, command), F=node.path("opt")).returncode
 
@@ -63,7 +63,7 @@ def together(nodes, script, name):
 
 
 def committers(one, two):
-    """The link leads each committer through its working directory to the mount of its own node."""
+    """Commits to one svn repository from two nodes. Its lock is a link through /proc/self/cwd to each node's mount."""
     sh(one, 'touch "$F/write-lock" && svnadmin create "$T/r" && '
             'ln -sf /proc/self/cwd/write-lock "$T/r/db/write-lock"', "")
     before = int(one.cat("files", "last"))
@@ -104,7 +104,7 @@ def history(one, two):
 
 
 def swap_files(one, two):
-    """vim, told to keep its swap files here, meets those of other machines."""
+    """Two vims on different nodes keep their swap files on lockfs, and must notice each other."""
     with open(t.base() + "/text", "w") as file:
         file.write("text\n")
     vim = p.LockMethod("vim", """exec vim.tiny -es --cmd "set directory=$F" -c '!$HOLD' -c q! """

@@ -6,19 +6,19 @@ import signal
 import cluster_test as c
 import lockfs_test as t
 
-# Leases for a busy machine: nothing is measured here.
+# A TTL that is long enough for a busy machine. These tests do not measure time.
 TTL = ("--ttl", "5")
 
 
 class LockMethod:
     """
-    One program, and how it is called; `form` tells several ways of one program apart.
+    One way to call a locking program. If a program has several, `form` distinguishes them.
 
     `take` is a script that tries once to lock "$F", and runs $HOLD if it has the lock. `give` is a
     script that releases the lock afterwards, if `take` does not. `prepare` is a script that makes what
     the program expects to find at "$F". `suffix` ends the name of that file, as users would choose it.
     A program that would wait for the lock is called through $IMPATIENT, which ends it after a while.
-    A way is not `atomic` if it lets in two that begin together, on any filesystem.
+    `atomic` is false if two simultaneous callers can both get the lock, even on a local file system.
     """
 
     def __init__(self, name, take, give="", form="", shell="sh", prepare=None, suffix=".lock",
@@ -36,7 +36,7 @@ class LockMethod:
         return _Run(self, node, path, holds_s)
 
     def gets(self, node, path):
-        """Whether one try gets the lock."""
+        """Runs the program once, and returns whether it got the lock."""
         running = self.start(node, path)
         running.process.wait()
         return running.got()
@@ -55,12 +55,12 @@ class _Run:
                                   "IMPATIENT": "" if holds_s else "timeout --foreground -s KILL 2"})
 
     def got(self):
-        """Whether it has the lock: waits until it knows."""
+        """Waits until the program has got the lock or exited, and returns whether it got the lock."""
         t.wait_until(lambda: os.path.exists(self.pid_path) or self.process.poll() is not None)
         return os.path.exists(self.pid_path)
 
     def works(self):
-        """Whether what it runs under the lock is neither paused nor killed."""
+        """Whether the command under the lock is running, and neither paused nor killed."""
         path = "/proc/%d/root/proc/%d/stat" % (self.process.init.outer_pid, int(t.wait_until(lambda: t.cat(self.pid_path))))
         return t.outcome(t.cat, path).partition(") ")[2][:1] in ("R", "S", "D")
 
@@ -69,7 +69,7 @@ class _Run:
             return file.read().strip()
 
     def kill(self):
-        """kill -9 of the program and of what it has started."""
+        """Sends SIGKILL to the program's process group."""
         os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
 
@@ -91,5 +91,5 @@ t.AGENT_CALLS["run_script"] = lambda script, variables: t.shell(script, **variab
 
 
 def run(node, script, **variables):
-    """A script of bash on a node, to its end."""
+    """Runs a bash script on a node, and waits for it to exit."""
     return node.shared_agent().run_script(script, variables)

@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A Prometheus on one node scrapes all three. It evaluates the alerts and the dashboard of examples/monitoring."""
+"""Runs a real Prometheus that scrapes three nodes, and has it evaluate the alerts and the dashboard of
+examples/monitoring."""
 
 import json
 import os
@@ -25,7 +26,7 @@ scrape_configs:
 
 
 def _fetch(url):
-    """The status and the text of an answer. On the node: tests are not in its network."""
+    """Returns the status and body of an HTTP response. It runs on a node, since the test is outside their network."""
     try:
         with urllib.request.urlopen(url, timeout=30) as answer:
             return answer.status, answer.read().decode()
@@ -39,7 +40,7 @@ t.AGENT_CALLS.update(fetch=_fetch)
 
 
 def files_are_good():
-    """promtool checks the alerts, and has an example of each."""
+    """Runs promtool on the alerts and their unit tests, and checks that each alert has such a test."""
     alerts = os.path.join(EXAMPLES, "alerts.yml")
     for argv in (["check", "rules", alerts], ["test", "rules", os.path.join(EXAMPLES, "alerts_test.yml")]):
         result = t.run(["promtool", *argv])
@@ -63,7 +64,7 @@ def start_prometheus(cluster, folder):
 
 
 def query(cluster, expression):
-    """The samples that an expression gives: a list, or a sentence that says what is wrong."""
+    """Evaluates an expression. Returns a list of samples, or an error message."""
     status, text = cluster.nodes[0].shared_agent().fetch(
         "http://127.0.0.1:9090/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
     if status not in (200, 400, 422):
@@ -73,7 +74,7 @@ def query(cluster, expression):
 
 
 def values(cluster, expression):
-    """By instance."""
+    """Returns the expression's value for each instance, or an error message."""
     found = query(cluster, expression)
     if isinstance(found, str):
         return found
@@ -91,7 +92,7 @@ def scraped(cluster):
          "lockfs_serving is 1 on all nodes")
     t.ok(t.comes_true(lambda: values(cluster, "lockfs_failures_tolerated") == same_on_all(cluster, 1)),
          "lockfs_failures_tolerated is 1 on all nodes")
-    # The samples of the nodes are of different moments.
+    # Retry, because the nodes are scraped at different times.
     t.ok(t.comes_true(lambda: values(cluster, "sum(lockfs_leader)") == {"": 1}),
          "lockfs_leader is 1 on exactly one node")
     t.same(values(cluster, "count by (instance) (lockfs_peer_round_trip_seconds < 1)"), same_on_all(cluster, 2),
@@ -101,20 +102,20 @@ def scraped(cluster):
 
 
 def dashboard(cluster):
-    """Each of its expressions is one that Prometheus evaluates, and finds something for."""
+    """Every expression of the dashboard must be valid and return data."""
     agent = cluster.nodes[1].agent()
     holder = cluster.nodes[2].agent()
     cluster.nodes[0].make_unlimited()
     path = [node.unlimited("lock") for node in cluster]
 
-    # One byte that Prometheus does not accept would end all scrapes.
+    # Use a name with special characters. A single byte that Prometheus rejects would make every scrape fail.
     agent.code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day",
                            cluster.nodes[1].path('a "b"\\\n\udcffä'), "--", "true"])
     t.ok(t.comes_true(lambda: [one["metric"]["path"] for one in query(cluster, "job_path:lockfs_job_deadline:seconds")] ==
                       [r'/a "b"\134\012\377ä']), "a job with an odd name has one deadline for all nodes")
 
     def use():
-        """A wait, a hold, and a refusal."""
+        """Produces a grant, a refusal and a wait for the metrics."""
         held = holder.acquire(path[2])
         t.outcome(agent.acquire, path[1])
         fd = agent.plain(path[1])
@@ -158,10 +159,10 @@ def one_fails(cluster):
          "the alert LockfsNoSpareNode is pending after a node has failed")
     two.kill()
     t.ok(t.comes_true(lambda: one.shared_agent().fetch("http://%s:%d/healthz" % (one.address(), PORT))[0] == 503),
-         "without a majority /healthz says 503")
+         "without a quorum /healthz says 503")
     t.note(one.shared_agent().fetch("http://%s:%d/healthz" % (one.address(), PORT))[1].strip())
     t.ok(t.comes_true(lambda: values(cluster, "lockfs_serving") == {one.address(): 0}),
-         "lockfs_serving is 0 without a majority")
+         "lockfs_serving is 0 without a quorum")
 
 
 def test():

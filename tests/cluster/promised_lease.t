@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""A lease that LOCKFS_IOC_LEASE has promised outlasts the death of both processes of the daemon. Other claims end at once."""
+"""Kills the supervisor and the worker, and restarts the daemon. A claim whose holder was promised a lease by
+LOCKFS_IOC_LEASE must last until that lease ends. Other claims end at once."""
 
 import fcntl
 import os
@@ -36,7 +37,7 @@ def is_free(node, *names):
 
 
 def converted(node, other):
-    """A write lock through a second descriptor takes the bytes from the claim of the first one."""
+    """Upgrades read locks through a second descriptor, which moves the byte range to another claim."""
     def read_lock(agent, name):
         first, second = (agent.plain(node.path(name)) for _ in range(2))
         agent.lock_range(first, fcntl.F_SETLK, fcntl.F_RDLCK)

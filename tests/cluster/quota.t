@@ -10,7 +10,7 @@ import lockfs_test as t
 
 GREEDY, OTHER = 65534, 1
 CONTENT = 4096
-SHARE = (64 << 20) * 15 // 16 // 2
+QUOTA = (64 << 20) * 15 // 16 // 2
 WRITERS = 8
 
 
@@ -19,8 +19,8 @@ def become(uid):
 
 
 def fill(prefix):
-    """Holds claims of the largest size, and returns why there are no more of them."""
-    for i in range(SHARE // CONTENT + 1):
+    """Creates claims of the largest size until that fails, and returns the errno."""
+    for i in range(QUOTA // CONTENT + 1):
         fd = os.open("%s-%d" % (prefix, i), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
         try:
             os.ftruncate(fd, CONTENT)
@@ -52,12 +52,12 @@ def test():
     t.same(writes(greedy, two.unlimited("more")), "EDQUOT", "the greedy user gets EDQUOT on another node too")
     t.same(writes(other, two.unlimited("other")), 1, "another user can write while one is over quota")
     three.ls()
-    t.ok("%d cluster contents_bytes %d\n" % (GREEDY, SHARE) in three.cat(".lockfs", "users"),
+    t.ok("%d cluster contents_bytes %d\n" % (GREEDY, QUOTA) in three.cat(".lockfs", "users"),
          ".lockfs/users on any node shows that the greedy user has half of the room")
     t.ok("%d node open_handles 1\n" % OTHER in two.cat(".lockfs", "users"), ".lockfs/users shows who has files open")
     t.ok('lockfs_quota_refusals_total{what="contents_bytes"} %d\n' % WRITERS in one.cat(".lockfs", "metrics"),
          "a metric counts the refusals")
-    line = "user %d has %d bytes of contents" % (GREEDY, SHARE)
+    line = "user %d has %d bytes of contents" % (GREEDY, QUOTA)
     t.ok(t.comes_true(lambda: line in one.log()) and one.log().count(line) < WRITERS,
          "the log names the greedy user, but not at each refusal")
     writers[0].unlink(one.unlimited("0-0"))

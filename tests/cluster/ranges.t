@@ -10,7 +10,7 @@ import lockfs_test as t
 ROUNDS = 40
 LOCK = fcntl.F_SETLK, fcntl.F_WRLCK
 
-AT_ONCE = 8  # they share what it takes to write the log
+AT_ONCE = 8  # concurrent runs share the syncs of the log
 STEPS = 12500 if t.FULL else 2500
 
 
@@ -46,10 +46,10 @@ def without_majority(cluster, node):
     t.ok(t.comes_true(lambda: has_closed_all(victim)) and not holder.ready(),
          "a killed process does not wait for the commit, while close(2) does")
     t.same([t.outcome(holder.finish), t.outcome(holder.close, fds.pop())], [None, None],
-           "without a majority close(2) returns, and does not fail")
+           "without a quorum close(2) returns, and does not fail")
     cluster.heal()
     t.ok(t.comes_true(lambda: not cluster.leader().rows("holders")),
-         "the locks that were closed without a majority end when it is back")
+         "the locks that were closed without a quorum end when it is back")
     holder.kill()
 
 
@@ -65,12 +65,12 @@ def after_close(cluster):
 
 
 def seen_from_here(node, name):
-    """The path of a file on a node's mount from outside. The node sees no pid for a process that opens it."""
+    """Returns the path of a node's file for use outside its namespaces. The daemon then cannot see the caller's PID."""
     return "/proc/%d/root%s" % (node.init.outer_pid, node.path(name))
 
 
 def like_local(cluster):
-    """fcntl locks by byte range, from two nodes of three: the answers of a local file, at random."""
+    """Random fcntl range locks from two nodes must get the same results as on a local file."""
     seed = c.seed()
     leader = cluster.leader()
     nodes = (leader, cluster.others(leader)[0])

@@ -1,8 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-README.md and docs/install.md: their commands are run as they are printed, on machines like those that they describe,
-and print what the pages show. A block of README that this file does not know fails the test.
-"""
+"""Runs the commands of README.md and docs/install.md exactly as printed, on machines like those that they describe, and
+compares the output with the pages. The test fails if README has a code block that it does not know."""
 
 import re
 import shlex
@@ -30,7 +28,7 @@ def without_root(machine):
 
 
 def install(machines, block):
-    """Without the package and systemd. tests/system/package.t runs the whole block with both."""
+    """Runs the installation steps without the package and systemd. tests/system/package.t runs them with both."""
     build, package, init, invite, join, doctor = block.splitlines()
     t.ok(build.startswith("make deb") and package.startswith("apt install"), "the package is installed first")
     first, second, third = machines
@@ -45,7 +43,7 @@ def install(machines, block):
     for machine in (second, third):
         machine.run(join.replace("JOIN_TOKEN", join_token), "lockfs join")
     t.same(first.run("lockfs member", "lockfs member succeeds").count("192.0.2."), 3, "lockfs member lists all three nodes")
-    # What it finds depends on the machine that runs this test.
+    # Check only that the doctor runs, since its findings depend on the host.
     t.ok("votes" in first.agent.run_script(first.root, doctor)[1], "lockfs doctor examines the cluster")
 
 
@@ -99,7 +97,7 @@ def test():
     machines[1].type("exec 9>&-", "alice")
     machines[0].run("lockfs wait /locks/backup", "the lock of the session is released")
     in_a_script(machines[0], script, is_held=False)
-    # Not before the session, whose tokens begin at 1.
+    # This takes locks, so it must come after README's session, which expects the first token to be 1.
     t.ok(all(machine.serves() for machine in machines), "each node grants locks after lockfs init or lockfs join")
     one_liners(machines[0], flock, lockfile)
     in_sentences(machines[0])

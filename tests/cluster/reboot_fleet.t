@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""examples/reboot-fleet on three voters and two learners, which die and come back with a new boot."""
+"""Runs examples/reboot-fleet on three voters and two learners, with a fake systemctl and simulated reboots. At most two
+machines, and only one voter, may be down at a time."""
 
 import os
 import shlex
@@ -10,7 +11,7 @@ import lockfs_test as t
 
 EXAMPLE = t.REPOSITORY + "/examples/reboot-fleet/reboot-fleet"
 SLOTS = 2
-# It stands in for systemd, and leaves the rest to the test.
+# A fake systemctl. It only records the request, and the test simulates the reboot.
 SYSTEMCTL = """#!/bin/sh
 case $1 in
 reboot) touch "%(base)s/$(uname -n).down" ;;
@@ -49,7 +50,7 @@ class Machine:
         return self.node.init.poll_child(pid) == 0
 
     def reboot(self):
-        """The service begins while there is no daemon."""
+        """Simulates a reboot after which the service starts before lockfsd does."""
         self.node.kill()
         self.new_boot()
         self.service = self.start_service()
@@ -58,7 +59,7 @@ class Machine:
         self.boots += 1
 
     def is_down(self):
-        """From its request to systemd until it runs again and is healthy."""
+        """A machine counts as down from its reboot request until it is running and healthy again."""
         return self.has("down") and (self.boots == 0 or self.has("ill"))
 
 

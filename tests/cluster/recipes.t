@@ -1,8 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-The terminal sessions of docs/concepts.md, and those recipes of docs/recipes.md that need no systemd.
-tests/mount/tool_lock.t runs the recipes for CI, and tests/system/ those for systemd and containers.
-"""
+"""Runs the terminal sessions of docs/concepts.md, and those recipes of docs/recipes.md that do not need systemd.
+tests/mount/tool_lock.t runs the recipes for CI, and tests/system/ those for systemd and containers."""
 
 import os
 import re
@@ -12,9 +10,8 @@ from installed import c, documents, t
 
 
 def crontab(machines):
-    """The same line on all of them: one runs the job and is killed, another takes over, and the third
-    has nothing to do or to say. PATH is that of cron, and the place of `make install`.
-    once_per.t lets a whole machine die under this line."""
+    """Runs the same crontab line on all machines. The first run is killed, a second machine takes over, and the third
+    silently skips the job. PATH is cron's, plus /usr/local/bin. once_per.t kills a whole machine instead."""
     line = documents.example("A cron job")
     command = line.split(None, 5)[5].replace(" run ", " run --pause 1s ")
     home = installed.folder_with("cron", nightly="#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n"
@@ -39,7 +36,7 @@ def care_of_a_job(machine):
     machine.run("lockfs jobs --forget nightly.lock; lockfs run --once-per day /locks/nightly.lock -- sleep 600 >/dev/null 2>&1 &\n"
                 "until lockfs jobs | grep -q running; do sleep 0.05; done\n" + "\n".join((jobs, end, pause, resume)),
                 "a run that hangs is shown and ended, and its job is paused and resumed")
-    t.ok("caught up" in machine.run("cd %s; %s" % (home, by_hand), "--by-hand"), "the run is made up for")
+    t.ok("caught up" in machine.run("cd %s; %s" % (home, by_hand), "--by-hand"), "--by-hand makes up for the run")
 
 
 def pipeline(machines):
@@ -72,7 +69,7 @@ def cron_daily(machines):
 
 
 def timer():
-    """tests/system/package.t runs the units of examples/ under systemd."""
+    """Checks that the recipe matches the units in examples/, which tests/system/package.t runs under systemd."""
     for name, text in zip(("nightly.service", "nightly.timer"), documents.examples("A job with a systemd timer"), strict=True):
         printed, tested = (re.findall(r"^(?!Description)\w+=.*", unit, re.M)
                            for unit in (text, t.cat(t.REPOSITORY + "/examples/" + name)))

@@ -29,7 +29,7 @@ def lockfs(node, *words, answer=""):
 
 
 def is_refused(node, why, what, *words, answer=""):
-    """The command fails, and leaves the worker and the data directory alone."""
+    """Checks that the command fails without touching the worker or the data directory. Returns its output."""
     before = t.status(node)["pid"]
     code, said = lockfs(node, *words, answer=answer)
     t.same((code, why in said, t.status(node)["pid"], os.path.exists(node.data + "/replacing")),
@@ -158,7 +158,7 @@ def restore():
 
 
 def crashed_daemon():
-    """The daemon is killed with a holder, and the next one never sees the old data."""
+    """The daemon is killed while a lock is held, and the data is replaced before the next daemon can read it."""
     node = new_node().start()
     held = holder(node)
     t.wait_until(lambda: os.path.exists(node.data + "/holders") and
@@ -183,7 +183,7 @@ def unfenced_run():
     node.start()
 
 
-# Numbers near 2^62 are ahead of any clock.
+# A restore or recovery derives tokens from the clock, and refuses old tokens near 2^62, which are far ahead of it.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
 t.main(lambda: t.separately(lost_quorum, restore, crashed_daemon, unfenced_run))

@@ -92,7 +92,7 @@ def recover():
 
 
 def forced_join():
-    """Each join token works once only."""
+    """Creates a new join token for each step, since a token works only once."""
     node, backup = prepare()
     restored = t.Node("--restore", backup, "--others-stopped", "--listen", t.own_address() + ":7110")
     restored.is_new = False
@@ -100,7 +100,7 @@ def forced_join():
     each_step(node, lambda: ["join", "--force", restored.new_join_token("add", "--learner")], ["in-backup"])
 
 
-# Numbers near 2^62 are ahead of any clock.
+# A restore or recovery derives tokens from the clock, and refuses old tokens near 2^62, which are far ahead of it.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
 t.main(lambda: t.separately(restore, recover, forced_join))

@@ -17,7 +17,7 @@ HOUR_S = 3600
 
 
 def grows(node, what):
-    """Takes a lock, whose token must be above all before."""
+    """Takes a lock, and checks that its token is larger than all earlier ones."""
     fd = node.shared_agent().flock_file(node.path("db", "job"), t.EXCLUSIVE)
     number = node.shared_agent().token_of(fd)
     node.shared_agent().close(fd)
@@ -77,7 +77,7 @@ def recovery(cluster):
     cluster.isolate(three)
     one.start()
     t.same(c.try_acquire(one.shared_agent(), one.path("old")), "ETIMEDOUT", "an old node that returns grants nothing")
-    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "an old node is no member of the recovered cluster")
+    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "an old node is not a member of the recovered cluster")
     one.kill()
     three.stop()
 
@@ -91,17 +91,18 @@ def old_majority_returns(cluster):
     for node in cluster:
         cluster.wait_ready(node)
     fd = one.shared_agent().flock_file(one.path("db", "job"), t.EXCLUSIVE)
-    t.ok(one.shared_agent().token_of(fd) < numbers[-1], "a returned old majority grants only tokens below the new cluster's")
+    t.ok(one.shared_agent().token_of(fd) < numbers[-1],
+         "a returned old quorum grants only tokens below the new cluster's")
     one.shared_agent().close(fd)
-    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "a returned old majority does not join the new cluster")
-    grows(three, "beside a returned old majority")
+    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "a returned old quorum does not join the new cluster")
+    grows(three, "beside a returned old quorum")
     for node in cluster:
         node.kill()
     cluster.heal()
 
 
 def copy_data(node):
-    """Puts a copy in the place of the data directory, as moving it to another disk does."""
+    """Replaces the data directory with a copy, as moving it to another disk would."""
     shutil.copytree(node.data, node.data + ".copy")
     put_back(node)
 
@@ -219,10 +220,8 @@ def restore(cluster, backup):
 
 
 def new_clusters():
-    """
-    A new cluster from a survivor, and from a backup: its tokens are above all old ones, it waits for the old
-    claims, and old nodes take no part in it (rule C14).
-    """
+    """Creates new clusters from a surviving node and from a backup. Each must grant larger tokens than the old one,
+    wait out the old claims in a quarantine, and keep the old nodes out (rule C14)."""
     backup = t.base() + "/backup"
     cluster = c.Cluster(*c.QUICK, always=("--snapshot-log-bytes", "1024")).start()
     one = cluster.nodes[0].make_unlimited()
@@ -269,10 +268,8 @@ def restore_is_refused(backup, why, what):
 
 
 def by_the_clock():
-    """
-    The tokens of a restored cluster begin at the clock and never ahead of it, so they grow whichever backup is
-    restored next. Only --ignore-clock makes an exception (rule C14).
-    """
+    """A restored cluster derives its first token from the wall clock and never starts ahead of it, so tokens grow
+    whichever backup is restored next. Only --ignore-clock makes an exception (rule C14)."""
     node = machine().start()
     os.mkdir(node.path("lock"))
     node.stop()
@@ -283,7 +280,7 @@ def by_the_clock():
     set_clock(HOUR_S)
     _, second = restored(early)
     early, third = restored(oldest)
-    t.ok(first < second < third, "tokens grow, also if an older backup follows one of a young cluster")
+    t.ok(first < second < third, "tokens grow, even if an older backup follows one of a young cluster")
 
     restore_is_refused(early, "Wait until", "a restore within 17 minutes of the last one")
     node = machine()
@@ -300,7 +297,7 @@ def test():
     t.separately(new_clusters, by_the_clock)
 
 
-# Numbers near 2^62 are ahead of any clock.
+# A restore or recovery derives tokens from the clock, and refuses old tokens near 2^62, which are far ahead of it.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
 t.main(test)

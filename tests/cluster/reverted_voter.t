@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A voter whose machine was reverted to a snapshot retires as soon as a peer knows better, so that no token is repeated
-(rule C33)."""
+"""A voter whose machine was reverted to a snapshot retires as soon as a peer reports that it once had a longer log, so
+that no token is granted twice (rule C33)."""
 
 import os
 
@@ -49,13 +49,13 @@ def quorum_at_once():
         os.unlink(node.data + "/original")
         node.start()
     t.ok(all(v.retires(node, "outdated") for node in reverted),
-         "outdated voters stay retired without the peer that knew better, and without the file 'original'")
+         "outdated voters stay retired without the peer that revealed it, and without the file 'original'")
     t.ok("lockfs recover" in v.lockfs(reverted[0], "doctor", reverted[0].mount)[1], "the doctor advises a recovery")
     t.ok(v.recover(survivor.start())[0] == 0 and c.token_at(survivor) > last, "the advised recovery works, and tokens grow")
 
 
 def sole_voter():
-    """It elects itself before it hears anybody, and dies before a ping has reported its last grant."""
+    """Reverts the only voter before a ping has reported its last grant. It can elect itself without any peer."""
     cluster = v.cluster(voters=2)
     voter, spare = cluster
     image = v.snapshot(voter)
@@ -82,7 +82,7 @@ def sole_voter():
 
 
 def before_a_handover():
-    """Each of the two nodes then believes that it is the only voter."""
+    """Reverts a node to before it handed over its vote. Each of the two then believes that it is the only voter."""
     cluster = v.cluster(voters=2)
     old, new = cluster
     image = v.snapshot(old)

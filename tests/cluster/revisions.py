@@ -8,8 +8,8 @@ REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__f
 
 
 def last_release():
-    """The commit that wrote the second heading into CHANGELOG.md, or None without a history. The first heading is
-    that of this tree, whether it is released or not. Not every clone has the tags."""
+    """Returns the commit of the previous release, or None outside a git repository. Not every clone has the tags, so
+    this finds the commit that added the second heading of CHANGELOG.md. The first always describes this tree."""
     if not os.path.exists(REPOSITORY + "/.git"):
         return None
     with open(REPOSITORY + "/CHANGELOG.md") as file:
@@ -22,14 +22,14 @@ def last_release():
 
 
 def can_upgrade_from(revision):
-    """Whether this tree accepts the format of that commit. If not, the way from there leads through a backup."""
+    """Whether this tree accepts the format of that commit. If not, an upgrade requires a backup and a restore."""
     theirs = subprocess.check_output(["git", "-C", REPOSITORY, "show", revision + ":fs/wire/format.h"], text=True)
     with open(REPOSITORY + "/fs/wire/format.h") as ours:
         return int(re.search(r"FORMAT = (\d+)", theirs)[1]) >= int(re.search(r"FORMAT_OLDEST = (\d+)", ours.read())[1])
 
 
 def make(tree, *arguments):
-    """Runs make with that tree's own defaults, whatever the make above this process was given."""
+    """Runs make with that tree's own defaults, ignoring the options of any make that started this process."""
     environment = {name: value for name, value in os.environ.items()
                    if name not in ("BUILD", "MAKEFLAGS", "MAKELEVEL", "MFLAGS", "SANITIZE", "WERROR")}
     result = subprocess.run(["make", "-C", tree, "-j%d" % os.cpu_count(), *arguments], text=True,

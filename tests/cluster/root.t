@@ -12,8 +12,8 @@ import programs_test as p
 TTL_S = 3
 GRACE_S = 15
 
-# Ways to take a lock $F and to give it back, around `work`.
-MANNERS = {
+# Ways to acquire the lock $F, call `work`, and release the lock.
+METHODS = {
     "flock, then rm": '(exec 9>$F; flock 9 && work || echo >>$T/failed; rm -f $F)',
     "rm in a trap": '(exec 9>$F; trap "rm -f $F" EXIT; flock -n 9 && work)',
     "dotlockfile": 'dotlockfile -r 0 -l $F && { work; dotlockfile -u $F; }',
@@ -98,26 +98,26 @@ def removed_flock_file(one, two):
     t.same(says(two, "rm f; test -e f || echo gone"), "gone\n", "a held flock file can be removed")
     t.ok("exists" in says(two, "ln -s x f"), "symlink cannot take the name of a removed file that is still held")
     t.same(sh(two, "flock -n f true").returncode, 1,
-           "flock of a file that is made again is refused while the removed one is held")
+           "flock of a file that is recreated is refused while the removed one is held")
     holder.flock(fd, t.fcntl.LOCK_UN)
     t.same(sh(two, "flock -n f true").returncode, 0,
-           "flock of a file that is made again succeeds after the holder's unlock")
+           "flock of a file that is recreated succeeds after the holder's unlock")
 
 
-def contention(one, two, place, manner):
-    counts = "%s/%s-%d" % (t.base(), place, list(MANNERS).index(manner))
+def contention(one, two, place, method):
+    counts = "%s/%s-%d" % (t.base(), place, list(METHODS).index(method))
     os.mkdir(counts)
     script = """touch $T/held $T/beside $T/failed
         work() { mkdir $T/in && { sleep .005; rmdir $T/in; } || echo >>$T/beside; echo >>$T/held; }
         loop() { while [ $(wc -l <$T/held) -lt 40 -a $SECONDS -lt 40 ]; do %s; done 2>/dev/null; }
-        loop & loop; wait""" % MANNERS[manner]
+        loop & loop; wait""" % METHODS[method]
     agents = {node: node.agent() for node in (one, two)}
     for node, agent in agents.items():
         agent.begin("run_script", script, {"T": counts, "F": node.path(place, "contended.lock")})
     for agent in agents.values():
         agent.finish()
     held, beside, failed = (len(t.cat(counts + "/" + name)) for name in ("held", "beside", "failed"))
-    t.same((held >= 10, beside, failed), (True, 0, 0), "%s in %s: one at a time" % (manner, place))
+    t.same((held >= 10, beside, failed), (True, 0, 0), "%s in %s: one at a time" % (method, place))
 
 
 def with_its_machine(cluster, dying, living):
@@ -172,10 +172,10 @@ def body():
     protection(one, two)
     locked_lockfiles(one, two)
     removed_flock_file(one, two)
-    for manner in MANNERS:
-        contention(one, two, ".", manner)
-    for manner in list(MANNERS)[2:]:
-        contention(one, two, "files", manner)
+    for method in METHODS:
+        contention(one, two, ".", method)
+    for method in list(METHODS)[2:]:
+        contention(one, two, "files", method)
     with_its_machine(cluster, one, two)
 
 

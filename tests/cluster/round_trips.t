@@ -1,11 +1,10 @@
 #!/usr/bin/python3 -B
 """Checks how many round trips to the leader everyday commands need, on a follower and on a learner.
 
-A command waits for reads and for entries of the log. Both are counted. A busy
-machine may add to the counts: a read lease ends in the middle of a command, or there is an election.
-The least count of several tries is therefore the one that is judged.
+A command waits for reads and for log entries, and both are counted. A busy machine can raise the counts, through an
+election or a read lease that expires during a command. So the lowest count of several attempts is checked.
 
-A far learner stays as quick when its commands do not pause, and near machines do not wait for it.
+The test also checks that back-to-back commands on a distant learner stay fast, and do not delay nearby nodes.
 """
 
 import concurrent.futures
@@ -24,17 +23,17 @@ ROUND_TRIP_MS = 20
 # A read lease lasts 60 % of this, so none outlasts the pause between two commands.
 ELECTION_MS = 1500
 TRYING_S = 120
-# Where a clock counts the round trips, they are long beside all else that a command does.
+# Where round trips are derived from elapsed time, they must be much longer than everything else that a command does.
 LONG_ROUND_TRIP_S = 0.2
 
-# The most round trips for reads, and the most entries of the log. An entry that gives a lock back is
-# counted too, although the command does not wait for it.
+# The limits for each command: round trips for reads, and log entries. The entry that releases a lock counts too,
+# although the command does not wait for it.
 MOST = {
     everyday.FLOCK: (1, 2),
     everyday.FLOCK_IN_ROOT: (1, 2),
     everyday.NOCLOBBER: (1, 2),
     everyday.RUN: (1, 2),
-    # A run is one more round trip, for its beginning. Its end travels with the release: see recording().
+    # Recording a run's start takes one more round trip. Its end is sent together with the release; see recording().
     everyday.ONCE_PER: (1, 4),
     everyday.RECORD: (1, 4),
     everyday.CAT_TOKEN: (1, 0),
@@ -59,7 +58,7 @@ def counter(node, name):
 
 
 def start():
-    """The leader, a follower, the other follower and a learner."""
+    """Starts the cluster. Returns it, the leader, the two followers and the learner."""
     cluster = c.Cluster("--election-ms", str(ELECTION_MS), "--ttl", "120", count=4, slow=True,
                         always=("--op-timeout", "60"))
     *voters, learner = cluster
@@ -71,8 +70,8 @@ def start():
 
 
 def recording(cluster, nodes):
-    """Entries that travel together are one round trip, which only a clock shows. Load can only add
-    to a time, so the least of several counts, and a round trip is made long."""
+    """Checks that recording a run adds only one round trip. Counters cannot show which entries are sent together, so
+    this measures time on a slow network. Load only adds time, so the fastest of several runs counts."""
     cluster.set_round_trip(LONG_ROUND_TRIP_S * 1000)
 
     def seconds(name, place):
@@ -95,14 +94,14 @@ def recording(cluster, nodes):
 
 
 def far_learner(cluster, near, far):
-    """A call that has ended before n + 1 round trips have passed has waited for at most n, whatever
-    it has waited for. Load can only add to that count, so the series goes on until enough runs in a
-    row are cheap. The first runs do not count, since they may live on what happened before them."""
+    """Derives round trips from time: a call that takes less than n + 1 of them has waited for at most n. Load only adds
+    time, so the runs continue until enough in a row are fast. The first few do not count, because they may benefit from
+    earlier activity."""
     first, in_a_row, most = 3, 5, 4
     cluster.set_round_trip(0)
     cluster.set_round_trip(LONG_ROUND_TRIP_S * 1000, far)
     locker, over = near.agent(), threading.Event()
-    runs, grants = [], []  # the round trips of each run, and the most of a near grant during it
+    runs, grants = [], []  # for each run: its round trips, and those of the slowest nearby grant
 
     def round_trips(call):
         began = time.monotonic()
@@ -138,7 +137,7 @@ def far_learner(cluster, near, far):
 
 
 def polling(holder, held_on, nodes, entries):
-    """Each program tries on a descriptor that it keeps open, so no lookup precedes its tries."""
+    """Polls a held lock through a descriptor that stays open, so that no lookup precedes the attempts."""
     holder.flock_file(held_on.path("polled"), fcntl.LOCK_EX)
     tries = 10
     for place, node in nodes.items():

@@ -12,7 +12,7 @@ import time
 import cluster_test as c
 import lockfs_test as t
 
-TTL_S = 5  # the shortest with the usual election timeout, which leaves the least time
+TTL_S = 5  # the smallest that the default election timeout allows, and so the hardest case
 COMMANDS = 4  # on each node
 ROUNDS = 2
 
@@ -47,7 +47,7 @@ class Command:
 
 
 def begin(cluster, rng):
-    """Commands whose keepers ask at different times."""
+    """Starts the commands at random intervals, so that their keepers check their leases at different times."""
     commands = []
     for i in range(COMMANDS):
         for node in cluster:
@@ -59,7 +59,7 @@ def begin(cluster, rng):
 
 
 def lasts(seconds, start, stop):
-    """From start() to stop(); returns for how long it was."""
+    """Calls start(), and stop() after `seconds`. Returns how long that really took."""
     began = time.monotonic()
     start()
     time.sleep(max(0, seconds - (time.monotonic() - began)))

@@ -12,7 +12,7 @@ import lockfs_test as t
 TTL_S = 5
 ALSO_MAX = 16
 ROUNDS = 8
-# It notes its PID in $NOTE, and works until it is ended.
+# This command writes its PID to $NOTE, and runs until it is killed.
 WORK = "-c 'echo $$ >$NOTE; exec sleep 1000'"
 
 
@@ -90,7 +90,7 @@ def spellings(one):
 
 
 def opposite_orders(cluster):
-    """mkdir fails if another command is between its mkdir and its rmdir."""
+    """The commands detect an overlap with mkdir, which fails while another holder's directory exists."""
     loop = "for i in $(seq %d); do $L run %%s -c 'cd $D; mkdir %%s && sleep 0.01 && rmdir %%s' || exit 1; done" % ROUNDS
     orders = [("--also a b", "a b"), ("--also $M/b ./a", "a b"), ("--also dir --also b a", "a b d"),
               ("--also a --also b dir/x", "a b d"), ("--also files/second b", "b h"),
@@ -125,7 +125,7 @@ def frozen(one, two):
 
 
 def contention(one, two):
-    """Each lock always has a waiter, and a turn at b takes longer than the first round allows."""
+    """Both locks always have waiters, and the wait for b is longer than the run's first attempt allows."""
     loop = "until test -e $D/enough; do $L run %s -- sleep %s; done"
     rivals = [Run(two, loop % pair) for pair in (("a", 0.1), ("b", 0.8)) * 3]
     t.wait_until(lambda: files(one, "waiters") == ["a", "a", "b", "b"])

@@ -19,8 +19,8 @@ import lockfs_test as t
 TTL_S = 8
 OUTAGE_S = int(os.environ.get("OUTAGE_S") or TTL_S + 2)
 
-# It notes its work and each SIGTERM in $NOTES, until $NOTES.end exists. With an argument, it ends so
-# many beats after SIGTERM.
+# This program logs a "beat" ten times a second, and each SIGTERM, to $NOTES, until $NOTES.end exists. With an argument
+# n, it exits n beats after SIGTERM.
 WORK = """#!/usr/bin/perl
 sub note { open my $file, ">>", $ENV{NOTES}; print $file "@_\\n" }
 $left = -1;
@@ -28,7 +28,7 @@ $SIG{TERM} = sub { note "TERM"; $left = $ARGV[0] // -1 };
 until (-e "$ENV{NOTES}.end" or $left-- == 0) { note "beat"; select undef, undef, undef, 0.1 }
 note "done";
 """
-# It reports a status of its own, at its start and again at SIGTERM.
+# This program sends its own status to the service manager, at its start and again on SIGTERM.
 NOTIFIER = r"""#!/usr/bin/python3
 import os, signal, socket, sys, time
 def report(*_):
@@ -41,7 +41,7 @@ while not os.path.exists(os.environ["NOTES"] + ".end"):
     time.sleep(0.1)
 """
 USER = "setpriv --reuid=65534 --regid=65534 --clear-groups "
-# As under sudo, `lockfs run` may not signal what follows.
+# Runs the command as another user, as sudo would, so that `lockfs run` is not allowed to signal it.
 SUDO = USER + "--inh-caps +setuid --ambient-caps +setuid $RUN %s $L -c 'setpriv --reuid=1 %s'"
 DETACHED = "$RUN $L -c '(setsid $WORK &); ($WORK &); $WORK'"
 
@@ -199,7 +199,7 @@ def cut(cluster, node, other):
     for run in everything:
         run.follow(other)
     t.wait_until(lambda: any("TERM" in run.notes() for run in (*cleaning, deaf)))
-    # Renewals that are late on a busy machine make the outage begin earlier, so a tenth is allowed for.
+    # Half the TTL is expected. Allow a tenth less, since the last renewal may have been late on a busy machine.
     t.ok(time.monotonic() - began > TTL_S * 0.4, "--on-loss stop sends no SIGTERM early in an outage")
     for run in everything:
         run.next.wait()

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""A retired node replaces itself with a join token that it writes from its own key (rule C15). That survives a kill at
-any step, and gives nobody a place or a right that they did not have."""
+"""A retired node replaces itself, using a join token that it derives from its own key (rule C15). This must survive a
+kill at any step, and must not give anybody a membership or rights that they did not have."""
 
 import itertools
 import os
@@ -109,7 +109,7 @@ def without_the_key():
 
 
 class Doomed(t.Node):
-    """die_at_step kills the daemon's process group."""
+    """A daemon in a session of its own, because die_at_step kills the whole process group."""
 
     alone = t.unsupervised("the worker of a supervisor would be killed alone")
 
@@ -118,7 +118,8 @@ class Doomed(t.Node):
 
 
 def killed():
-    """Each node is killed at a step of its own. They replace themselves side by side, since each must first be silent."""
+    """Kills each node at a different step. They run in parallel, since each must wait until its old ID counts as
+    down."""
     voter = founder()
     join_token = voter.new_join_token("add", "--learner", "--uses", "unlimited")
     nodes = [Doomed("--name", "node%d" % number).start("--join", join_token) for number in range(8)]

@@ -1,7 +1,6 @@
 #!/usr/bin/python3 -B
-"""As on a local disk, a signal interrupts only a wait for another holder, unless it kills the process. The kernel
-reports only the first signal during a request (rule C8).
-"""
+"""As on a local disk, a signal that does not kill the process interrupts a call only if that is waiting for another
+holder. The test also sends a second signal, since the kernel reports only the first during a request (rule C8)."""
 
 import collections
 import ctypes
@@ -18,13 +17,13 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def _raw(name, *args):
-    """The call itself, since Python repeats many after EINTR. Returns its result or its errno."""
+    """Calls libc directly, because Python retries many calls after EINTR. Returns the result or the errno."""
     result = getattr(_libc, name)(*(arg.encode() if isinstance(arg, str) else arg for arg in args))
     return errno.errorcode[ctypes.get_errno()] if result < 0 else result
 
 
 def _under_timer(mount):
-    """How often each call has failed, with a signal every 200 microseconds."""
+    """Makes calls while a signal arrives every 200 microseconds, and returns how often each has failed."""
     failures = collections.Counter()
 
     def call(name, *args):
@@ -78,7 +77,7 @@ def has_ended(agent):
 
 
 def without_answers(cluster, node):
-    """The node is cut off, so no request is decided."""
+    """Signals callers while their node is cut off, so that their requests are still pending."""
     waiter, lucky, creator, looker, terminated, writer = (node.agent() for _ in range(6))
     held, free = waiter.plain(node.path("held")), lucky.plain(node.path("free"))
     file = writer.plain(node.path("files", "file"))
@@ -104,7 +103,7 @@ def without_answers(cluster, node):
     cluster.heal()
     t.same(creator.finish(), 0, "a mkdir that had a signal succeeds")
     t.same(t.outcome(lucky.finish), None, "a blocking flock of a free lock that had a signal succeeds")
-    t.fails("EINTR", "a signal before a flock is known to wait ends the wait, also after a live restart",
+    t.fails("EINTR", "a signal before a flock is known to wait ends the wait, even after a live restart",
             waiter.finish)
 
 
@@ -116,7 +115,7 @@ def without_majority():
     fd = agent.plain(node.path("free"))
     cluster.isolate(node)
     signal_in_call(agent.begin("flock", fd, t.EXCLUSIVE))
-    t.fails("EINTR", "without a majority a signal ends a blocking flock", agent.finish)
+    t.fails("EINTR", "without a quorum a signal ends a blocking flock", agent.finish)
     cluster.heal()
 
 

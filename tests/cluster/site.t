@@ -1,8 +1,6 @@
 #!/usr/bin/python3 -B
-"""
-The site of `make docs`. All its links lead somewhere, and its search helps with errors: this test provokes each
-error that docs/troubleshooting.md shows, pastes the message into the search in Chromium, and expects the section about it.
-"""
+"""Tests the site that `make docs` builds. No link may be broken, and the search must help with errors. The test
+provokes each error in docs/troubleshooting.md, searches for the message in Chromium, and expects the right section."""
 
 import glob
 import html

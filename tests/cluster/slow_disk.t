@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Tests what keeps working while disks hang, and what the nodes report."""
+"""Tests what keeps working while disks hang, and what the nodes report. Preloaded libraries block the syncs."""
 
 import os
 import signal
@@ -16,13 +16,13 @@ def slow_flag(number):
 
 
 def known(node):
-    """What its data directory has of the cluster."""
+    """Returns the contents of the node's file `cluster`."""
     with open(node.data + "/cluster", "rb") as file:
         return file.read()
 
 
 def slow_files():
-    """A node whose disk takes its time over files goes on serving while others start, and the TTL changes."""
+    """The leader keeps serving while its fsync hangs, even if another node restarts or the TTL changes."""
     cluster = c.Cluster(*c.QUICK, environment=lambda number: dict(
         t.preload("block_fsync"), LOCKFS_TEST_FLAG=slow_flag(number))).start()
     leader = cluster.leader().make_unlimited()
@@ -86,7 +86,7 @@ def hung_holder():
     before = s.worker_starts(node)
     c.touch(hang_flag(node.number))
     s.send(node, node.worker(), signal.SIGUSR2)
-    # Longer than a TTL, and than the time in which a worker must otherwise leave.
+    # Wait for longer than a TTL, and longer than a worker normally has to exit in a reload.
     work_for(other, leader, 1.5 * c.TTL_S)
     t.ok(isinstance(c.token_or_errno(holder, fd), int), "a follower keeps its lock while its log hangs")
     os.unlink(hang_flag(node.number))

@@ -1,5 +1,5 @@
 """
-A network between network namespaces whose packets take time, for tests of clusters and benchmarks.
+A network with adjustable latency between network namespaces, for cluster tests and benchmarks.
 
 Each host has an interface `wire`, which leads to the port `portN` of a bridge in the namespace of
 the switch. Hosts are numbered from 1. Both ends are TAP devices, and one process copies the frames
@@ -40,7 +40,7 @@ def _check(result):
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
-# ---- namespaces, each as a descriptor
+# ---- network namespaces, represented by file descriptors
 
 
 def namespace_of(pid="thread-self"):
@@ -49,7 +49,7 @@ def namespace_of(pid="thread-self"):
 
 @contextlib.contextmanager
 def inside(namespace):
-    """Meanwhile this thread is in that network namespace, and so are the programs that it starts."""
+    """Temporarily moves this thread into a network namespace. Programs that it starts there inherit the namespace."""
     home = namespace_of()
     try:
         _check(_libc.setns(namespace, CLONE_NEWNET))
@@ -112,7 +112,7 @@ class SlowNetwork:
         shared = os.memfd_create("delays")
         os.ftruncate(shared, 8 * 256 * 256)
         self._delays = _map_delays(shared)
-        # The process ends with its standard input, so it does not outlive this one.
+        # The forwarding process exits when its standard input is closed, so it does not outlive this one.
         self.process = subprocess.Popen(
             [sys.executable, "-B", __file__, *map(str, (shared, *taps))], stdin=subprocess.PIPE,
             pass_fds=(shared, *taps), start_new_session=True)
@@ -120,13 +120,13 @@ class SlowNetwork:
             os.close(fd)
 
     def set_round_trip(self, ms, *numbers):
-        """Between each of these hosts (all) and every other one. With math.inf, frames are lost."""
+        """Sets the round-trip time between these hosts, by default all, and every other. math.inf drops all frames."""
         for a in numbers or self.hosts:
             for b in self.hosts:
                 self._delays[a, b] = self._delays[b, a] = ms / 2000
 
     def wire_bytes(self, number):
-        """What that host has sent and received, with the headers of TCP, IP and Ethernet."""
+        """Returns how many bytes the host has sent and received, including TCP, IP and Ethernet headers."""
         with inside(self.hosts[number]), open("/proc/thread-self/net/dev") as file:
             fields = file.read().split("wire:")[1].split()
         return int(fields[0]) + int(fields[8])
@@ -140,12 +140,12 @@ class SlowNetwork:
 
 
 def _map_delays(fd):
-    """Seconds on the way, by the numbers of sender and receiver."""
+    """Maps the shared table of one-way delays in seconds, which is indexed by sender and receiver."""
     return memoryview(mmap.mmap(fd, 0)).cast("d", (256, 256))
 
 
 def _forward(delays, wires, ports):
-    """A frame enters the switch at once, and waits on its way from there to the receiver."""
+    """Copies frames. They enter the switch immediately, and are delayed between the switch and the receiver."""
     port_of = dict(zip(wires, ports))
     receiver_at = {port: number for number, port in enumerate(ports, 1)}
     poller = select.epoll()
@@ -166,7 +166,7 @@ def _forward(delays, wires, ports):
                 pair = frame[SENDER_OFFSET], receiver_at[fd]
                 due = time.monotonic() + delays[pair]
                 if due < math.inf:
-                    # A delay that becomes shorter does not reorder frames.
+                    # Keep the frames in order, even if the delay has just been reduced.
                     last_due[pair] = max(due, last_due.get(pair, 0))
                     heapq.heappush(waiting, (last_due[pair], next(order), pair[1], frame))
         while waiting and waiting[0][0] <= time.monotonic():
@@ -181,13 +181,13 @@ def _frames(fd):
 
 
 def _send(fd, frame):
-    """An interface that is down loses the frame."""
+    """Writes a frame, or drops it if the interface is down."""
     with contextlib.suppress(OSError):
         os.write(fd, frame)
 
 
 def _main(shared, *taps):
-    # Whenever this process waits for a processor, the delay is longer than what was asked for.
+    # Raise the priority, because any wait for a CPU adds to the requested delay.
     with contextlib.suppress(PermissionError):
         os.nice(-10)
     _libc.prctl(PR_SET_TIMERSLACK, 1)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A follower that is sent a snapshot, and takes long to read it, goes on serving, and loses nothing."""
+"""A follower keeps replying and keeps its locks while it loads a snapshot. A preloaded library slows its reads."""
 
 import os
 import re
@@ -13,13 +13,13 @@ FILES = 400  # so that the snapshot is read in some 25 chunks
 
 
 def hold(directory, count):
-    """Claims with much in them, as long as this agent lives."""
+    """Creates `count` claims with 4 KiB of contents each, which last as long as this agent."""
     for i in range(count):
         os.pwrite(t.acquire("%s/%d" % (directory, i)), CONTENT, 0)
 
 
 def write_until_cut(path, data, last):
-    """Writes into a claim until the log in `data` begins behind the file `last`."""
+    """Writes to a claim until compaction has removed all log files up to `last` from the directory `data`."""
     fd = t.acquire(path)
     while min(name for name in os.listdir(data) if name.startswith("log-")) <= last:
         for _ in range(100):
@@ -28,7 +28,7 @@ def write_until_cut(path, data, last):
 
 
 def watch(fd, index):
-    """Reads the status until `index` is applied. The longest time without an answer, and all."""
+    """Polls the status until `index` is applied. Returns the longest wait for a reply, and the total time."""
     times = [time.monotonic()]
     applied = 0
     while applied < index:
@@ -56,12 +56,12 @@ def test():
     follower = cluster.followers()[0]
     leader.shared_agent().mkdir(leader.path("many"))
     leader.put("unlimited", "many", ".limit")
-    keeper, worker, mine = leader.agent(), leader.agent(), follower.agent()
+    holder, worker, mine = leader.agent(), leader.agent(), follower.agent()
     fd = mine.acquire(follower.unlimited("mine"))
     watcher = follower.agent()
-    # Whoever looks for its name waits for the leader.
+    # Open the file now, because a later lookup would wait for the leader.
     status = watcher.open_to_read(follower.path(".lockfs", "status"))
-    keeper.hold(leader.path("many"), FILES)
+    holder.hold(leader.path("many"), FILES)
     cluster.isolate(follower)
     worker.write_until_cut(leader.unlimited("busy"), leader.data,
                            max(name for name in os.listdir(follower.data) if name.startswith("log-")))
@@ -78,7 +78,7 @@ def test():
          (longest, whole))
     t.ok(isinstance(c.token_or_errno(mine, fd), int), "a follower keeps its claim while it reads a snapshot")
     c.check_equal(cluster)
-    for agent in (keeper, worker, mine, watcher):
+    for agent in (holder, worker, mine, watcher):
         agent.kill()
 
 

@@ -1,9 +1,7 @@
 #!/usr/bin/python3 -B
-"""
-Programs that copy by sendfile(2), splice(2) or copy_file_range(2), or that go by the size of a file,
-get what read(2) gets, or an error. These calls read through the kernel's cache, which no other
-machine keeps up to date. A program that seeks back in a control file gets the same text again.
-"""
+"""Programs that use sendfile(2), splice(2) or copy_file_range(2), or rely on a file's size, get the same data as
+read(2), or an error. These calls use the page cache, which changes on other nodes do not update. The test also checks
+that a program which seeks back in a control file gets the same text again."""
 
 import difflib
 import mmap
@@ -14,7 +12,7 @@ import subprocess
 import cluster_test as c
 import lockfs_test as t
 
-# Each prints the file $1, or its last lines, which are all that the files have.
+# Each command prints the whole file $1. No file has more than 9999 lines.
 PROGRAMS = ('cat "$1"', 'busybox cat "$1"', 'busybox cat "$1" | cat', 'tail -n 9999 "$1"',
             'busybox tail -n 9999 "$1"', 'tac "$1" | tac', 'cp "$1" "$2"; cat "$2"',
             'busybox cp "$1" "$2"; cat "$2"', 'cat "$1" >"$2"; cat "$2"')
@@ -23,7 +21,7 @@ OF_NODE = ("status", "locks", "events", "metrics", "settings", "members", "backu
 
 
 def _through_cache(fd, scratch):
-    """What each call makes of the beginning of a file: its bytes, or an errno."""
+    """Reads the start of a file with each of the three calls. Returns the text or the errno of each."""
     pipe = os.pipe()
     out = os.open(scratch, t.PLAIN | os.O_TRUNC)
     got = {}
@@ -62,7 +60,7 @@ t.AGENT_CALLS.update(through_cache=_through_cache, mapped=_mapped, cat_again=_ca
 
 
 def shape(text):
-    """Times and counters change between two reads."""
+    """Returns the first word of each line, since times and counters change between two reads."""
     return [line.split()[0] for line in text.splitlines() if line.strip()]
 
 
@@ -125,7 +123,7 @@ t.AGENT_CALLS.update(lines_by_bash=_lines_by_bash, seek_end=_seek_end)
 
 def seeking_back(node):
     agent = node.agent()
-    for count in (4, 240):  # the lines of 240 holders are more than a reader keeps
+    for count in (4, 240):  # 240 lines are more than lockfs buffers for a reader
         lock = node.path("shrinking%d" % count)
         agent.mkdir(lock)
         agent.put(lock + "/.limit", "unlimited")

@@ -14,7 +14,7 @@ NOBODY, DAEMON = 65534, 1
 
 
 def _race(there, here, again, name, *args):
-    """Makes the call within the 10 ms for which the kernel trusts the attributes of the lock."""
+    """Removes a lock on the other node, and makes the call within the 10 ms for which this kernel caches it."""
     os.listdir(here)
     os.stat(here)
     os.rmdir(there)
@@ -44,14 +44,14 @@ def removed_lock():
     owners = ["token-owner-%d" % n for n in range(40 * LOCKS)]
     for name in sum(names.values(), []) + owners:
         os.mkdir(here + name)
-    time.sleep(1.1)  # the kernel may trust only the name of a lock that is a second old
+    time.sleep(1.1)  # the kernel caches a lock's name only once the lock is a second old
     for what, (again, call, args, wanted) in cases.items():
         got = {_race(there + name, here + name, again, call, *args, here + name + "/x")
                for name in names[what]}
         t.same(got, {wanted}, what)
     # The follower may learn of a commit before the leader does.
     got = [_race(there + name, here + name, True, "stat", here + name + "/last") for name in owners]
-    t.same({error for error in got if isinstance(error, str)}, set(), "`last` of a lock that was made again is found")
+    t.same({error for error in got if isinstance(error, str)}, set(), "`last` of a lock that was recreated is found")
     os.close(claim)
 
 
@@ -66,7 +66,7 @@ def former_owner():
     user.setuid(NOBODY)
 
     def handed_over(fd, *names):
-        user.fstat(fd)  # the kernel of his node remembers that he is the owner
+        user.fstat(fd)  # the user's kernel now caches the old owner
         root.chown(one.path(*names), 0, 0)
         root.chmod(one.path(*names), 0o755)
         return fd
@@ -89,7 +89,7 @@ def former_owner():
         for call, arguments in (("fchmod", (0o777,)), ("fchown", (NOBODY, DAEMON))):
             name = folder + call + " " + kind
             fd = make(name)
-            t.same(t.outcome(getattr(user, call), fd, *arguments), None, "the owner may %s his %s" % (call, kind))
+            t.same(t.outcome(getattr(user, call), fd, *arguments), None, "the owner may %s a %s" % (call, kind))
             t.fails("EPERM", "the former owner may not %s a %s" % (call, kind), getattr(user, call),
                     handed_over(fd, name), *arguments)
             status = root.stat(one.path(name))
@@ -98,7 +98,7 @@ def former_owner():
             user.close(fd)
 
     fd = created("files/times")
-    t.same(t.outcome(user.utime, fd, (1, 1)), None, "the owner may choose the times of his file")
+    t.same(t.outcome(user.utime, fd, (1, 1)), None, "the owner may choose the times of a file")
     t.fails("EPERM", "the former owner may not choose the times of a file", user.utime,
             handed_over(fd, "files/times"), (2, 2))
     user.close(fd)

@@ -1,16 +1,14 @@
 #!/usr/bin/python3 -B
-"""
-A follower's lock table is damaged in its memory: the members find that out when they compare their
-states, the follower takes the leader's snapshot, and the claim that is held there lasts (rule C16).
-"""
+"""The test corrupts a follower's lock table through /proc/PID/mem. The members must detect that when they compare their
+states. The follower then loads the leader's snapshot, and a claim that is held on it survives (rule C16)."""
 
 import os
 
 import cluster_test as c
 import lockfs_test as t
 
-# The first comparison comes a minute after a leader's term begins. Each election puts it off, so
-# the nodes are patient with their leader, and the test has time for a second term.
+# The first comparison happens a minute into a leader's term, so an election delays it. The election timeout is
+# therefore long, and the test allows time for a second term.
 PATIENT = ("--ttl", "30", "--election-ms", "3000")
 COMPARISON_S = 150
 # The table keeps contents in small chunks. These fit into one, so that a search finds them.
@@ -60,7 +58,7 @@ def accusations(node):
 def test():
     cluster = c.Cluster(*PATIENT).start()
     victim = cluster.followers()[0]
-    sound = cluster.others(victim)
+    healthy = cluster.others(victim)
     # The digest of a table of this size is taken by a child process.
     for number in range(8):
         victim.init.run("truncate", "-s", "1M", victim.path("files", "large-%d" % number))
@@ -68,8 +66,7 @@ def test():
     holder.mkdir(victim.path("job"))
     fd = holder.acquire(victim.path("job", "mine"))
     token = holder.token_of(fd)
-    # No entry of the log has the whole content if it is written in halves. So the damage hits the
-    # table, and spares the log.
+    # Write the text in two halves, so that no log entry contains all of it. overwrite() then hits only the table.
     half = len(RIGHT) // 2
     holder.pwrite(fd, RIGHT[:half].encode(), 0)
     holder.pwrite(fd, RIGHT[half:].encode(), half)
@@ -82,7 +79,7 @@ def test():
     t.note("copies of the content that are overwritten in %s: %d" % (victim.name, count))
     if not t.same(contents([victim]), [WRONG], "the damaged follower returns wrong data"):
         return
-    t.same(contents(sound), [RIGHT] * 2, "the sound nodes return the right data")
+    t.same(contents(healthy), [RIGHT] * 2, "the healthy nodes return the right data")
 
     if not t.ok(t.comes_true(lambda: any(accusations(node) for node in cluster), COMPARISON_S),
                 "a comparison finds a difference"):
@@ -108,9 +105,9 @@ def test():
          "after the release the repaired node grants the lock, with a higher token")
     c.check_equal(cluster)
     t.same([line for node in cluster for line in accusations(node)
-            if "node %s " % victim.name not in line], [], "no log names a sound node")
-    t.same([node.name for node in sound if SNAPSHOT in node.log_since(before[node])], [],
-           "no sound node has replaced its table")
+            if "node %s " % victim.name not in line], [], "no log names a healthy node")
+    t.same([node.name for node in healthy if SNAPSHOT in node.log_since(before[node])], [],
+           "no healthy node has replaced its table")
     holder.kill()
 
 

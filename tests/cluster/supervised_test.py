@@ -13,7 +13,7 @@ LOCKFSD_AHEAD = t.BUILD + "/lockfsd-ahead"
 
 
 def install(node, program):
-    """Gives a node a program of its own, or replaces it as a package does."""
+    """Installs a private copy of `program` as the node's lockfsd. It is renamed into place, as by a package upgrade."""
     node.program = node.data + ".home/lockfsd"
     os.makedirs(os.path.dirname(node.program), exist_ok=True)
     shutil.copy(program, node.program + ".new")
@@ -21,7 +21,7 @@ def install(node, program):
 
 
 class SingleNode(c.ClusterNode):
-    """A cluster of one, whose program and configuration file can be exchanged."""
+    """A single-node cluster whose executable and configuration file can be replaced."""
 
     def __init__(self, *options, prefix=(), **named):
         super().__init__(None, 1, options, **named)
@@ -47,14 +47,14 @@ class SingleNode(c.ClusterNode):
         return self
 
     def processes(self):
-        """Those of its daemon that live, by their numbers on its machine."""
+        """Returns the PIDs of the daemon's processes, in the node's PID namespace."""
         proc = "/proc/%d/root/proc/" % self.init.outer_pid
         return [int(name) for name in os.listdir(proc) if name.isdigit() and
                 t.outcome(os.readlink, proc + name + "/exe").startswith(self.program)]
 
 
 def cluster(*options, program=t.LOCKFSD, learners=0, **named):
-    """Three voters that serve, and then the learners. No call times out because a busy machine is slow to start a worker."""
+    """Starts three voters and then the learners. The long timeout lets calls survive a slow restart of a worker."""
     made = c.Cluster(*options, count=3 + learners, always=("--op-timeout", "60s"), **named)
     for node in made:
         install(node, program)
@@ -81,8 +81,8 @@ def crash(node):
 
 
 def stall(node):
-    """From now on, new workers of this node stop at their first step. Returns a function that kills
-    the present worker, and waits until the next one stands there."""
+    """Makes every new worker of this node hang as soon as it starts. Returns a function that kills the current worker,
+    and waits until the next one hangs."""
     flag = node.environment["LOCKFS_TEST_FLAG"]
     t.put(flag, str(node.worker()), t.PLAIN)
 
@@ -94,13 +94,13 @@ def stall(node):
 
 
 def stallable(name, *libraries):
-    """The environment for stall(), with more libraries of tests/mount/preload."""
+    """Returns the environment that stall() needs. It also preloads `libraries` from tests/mount/preload."""
     preloads = " ".join(t.preload(library)["LD_PRELOAD"] for library in ("stall_server", *libraries))
     return dict(t.preload("stall_server"), LD_PRELOAD=preloads, LOCKFS_TEST_FLAG="%s/%s.flag" % (t.base(), name))
 
 
 def reload(node, pid=None):
-    """The exit status of `lockfsd --reload`, which asks the worker unless `pid` is given."""
+    """Runs `lockfsd --reload` on `pid`, by default the worker, and returns its exit status."""
     before = worker_starts(node)
     result = node.shared_agent().shell("%s --reload %d" % (t.LOCKFSD, pid or node.worker()))
     t.note(result.stderr)

@@ -38,7 +38,7 @@ class Holder:
 def reloads():
     node = s.SingleNode().start()
     holder = Holder(node)
-    server = node.worker()
+    worker = node.worker()
     node.configure("nonsense\n")
     t.ok(s.reload(node) == t.EXIT_REFUSED and node.wait_for_log("conf:1:"), "a wrong option: the reload is refused")
     node.configure("election-ms 600\n")
@@ -47,7 +47,7 @@ def reloads():
     t.same(s.reload(node), t.EXIT_REFUSED, "a reload with another address to listen on is refused")
     node.configure("log-format json\nmetrics-listen 192.0.2.1:7102\n")
     s.install(node, "/bin/true")
-    t.same((s.reload(node), node.worker()), (t.EXIT_REFUSED, server),
+    t.same((s.reload(node), node.worker()), (t.EXIT_REFUSED, worker),
            "a reload into a program that cannot take over is refused")
     s.install(node, t.LOCKFSD)
     t.ok(s.reload(node) == 0 and holder.holds(), "a new program takes the lock over, even without its metrics")
@@ -108,7 +108,7 @@ def no_successor():
 
 
 def in_container():
-    """The supervisor is the first process there, and its end would be that of all others."""
+    """The supervisor is process 1 of a container, so all other processes would be killed if it exited."""
     node = s.SingleNode(prefix=("unshare", "--pid", "--fork", "--mount-proc")).start()
     first = t.outer_pid(node.process.pid, 1)
     result = t.run(["nsenter", "--all", "--target", str(first), t.BUILD + "/lockfs", "run", node.path("a"), "-c",
@@ -170,7 +170,7 @@ def death_of_a_supervisor_at_work():
             t.outcome(s.send, node, pid, signal.SIGKILL)
         return t.wait_until(lambda: node.log().count("the supervisor has died") > before)
     os.unlink(node.home + "/conf")
-    os.mkfifo(node.home + "/conf")  # a new supervisor waits there
+    os.mkfifo(node.home + "/conf")  # a new supervisor blocks when it opens this
     kill_supervisor()
     t.ok(kill_supervisor(), "a supervisor that is killed as it starts is replaced")
     node.die()
@@ -222,7 +222,7 @@ def in_background():
 
 
 def test():
-    # The other parts run while their supervisors wait for these two.
+    # These two cases wait for a timeout of the supervisor, so start them first and check them after the others.
     deserted = s.SingleNode(environment=s.stallable("deserted")).start()
     holder = Holder(deserted)
     s.stall(deserted)()

@@ -30,10 +30,11 @@ def story(one, two):
     said = log(two, "db").stdout
     t.note(said)
     t.same([line.split()[3] for line in said.splitlines()],
-           ["created", "granted", "BROKEN", "LOST", "KILLED", "removed"], "a removed lock has its story, and no other")
+           ["created", "granted", "BROKEN", "LOST", "KILLED", "removed"],
+           "the log of a removed lock has its events, and no others")
     t.ok("db by root on %s, " % two.name in said.splitlines()[2],
          "the log says who broke it, and from which machine")
-    t.same(log(one, one.path("db")).stdout, said, "another node tells the same, by an absolute path")
+    t.same(log(one, one.path("db")).stdout, said, "another node reports the same, by an absolute path")
     t.ok("%s joined" % two.name in log(one, "--since 1d").stdout, "lockfs log shows changes of members")
     t.same(log(one, "db --since 2999-01-01").stdout, "", "--since leaves out what is older")
     t.same([log(one, words).returncode for words in ("bd", "--since soon", "a b")], [66, 64, 64],
@@ -73,10 +74,10 @@ def stale(cluster, two):
     t.wait_until(lambda: t.outcome(lambda: two.state()["state"]) == "stalled")
     result = log(two, two.path("db"))
     t.same((result.returncode, "BROKEN" in result.stdout, "no quorum" in result.stderr),
-           (69, True, True), "without a majority the log is shown, and said to be stale")
+           (69, True, True), "without a quorum the log is shown, and said to be stale")
     result = sh(two, "lockfs jobs --mount " + two.mount)
     t.same((result.returncode, "no quorum" in result.stderr), (69, True),
-           "without a majority lockfs jobs exits with 69, and says why")
+           "without a quorum lockfs jobs exits with 69, and says why")
     cluster.heal()
 
 
@@ -103,7 +104,7 @@ def reach():
     for since, told in (("1970-01-05", plain + notable), ("1970-01-15", plain), ("1970-01-25", "")):
         result = lockfs("log", "--mount", t.base(), "--since", since, env=dict(os.environ, TZ="UTC0"))
         t.same((result.returncode, "created" in result.stdout, result.stderr), (0, True, told),
-               "--since %s is told just what the history lacks of that time" % since)
+               "--since %s warns of exactly what the history lacks for that time" % since)
 
 
 class Follower:
@@ -116,20 +117,20 @@ class Follower:
         self.wanted = ""
 
     def shows_history(self, label):
-        """Everything that the present history has follows what was shown before."""
+        """Checks that --follow has printed the whole current history after its earlier output."""
         self.wanted += t.run(self.program, user=self.uid).stdout
         t.comes_true(lambda: len(t.cat(self.out)) >= len(self.wanted))
         t.same(t.cat(self.out), self.wanted, "--follow of user %d shows %s" % (self.uid, label))
 
 
 def stop(node):
-    """Without the guard another cluster may begin on the mount point."""
+    """Stops the daemon and removes its guard, so that another cluster can use the mount point."""
     node.stop()
     t.wait_until(lambda: t.run([t.BUILD + "/lockfsd", "--remove-guard", node.mount]).returncode == 0)
 
 
 def other_clusters():
-    """The events of `older` are earlier than those that were followed, and have the same numbers."""
+    """Replaces the cluster under --follow. The events of `older` have the same sequence numbers, but earlier times."""
     older = t.Node().start()
     for number in range(8):
         os.mkdir(older.path("older%d" % number))

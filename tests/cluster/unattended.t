@@ -27,7 +27,7 @@ class Machine(t.Node):
 
     def __init__(self, *lines, **named):
         super().__init__(**named)
-        self.is_new = False  # the tests of old clusters would give it data
+        self.is_new = False  # otherwise OLD would fill its data directory
         self.etc = tempfile.mkdtemp(dir=t.base())
         os.mkdir(self.etc + "/conf.d")
         os.rmdir(self.mount)
@@ -84,7 +84,7 @@ def cluster_comes_late(first, join_token):
 
 
 def join_token_comes_late(first, join_token):
-    """All have the same host name."""
+    """Configures a join token while the daemons are already waiting. All nodes have the same host name."""
     by_line, by_file = Machine(), Machine()
     by_file.configure("join-file %s/join-token" % by_file.etc)
     for node in (by_line, by_file):
@@ -104,14 +104,14 @@ def removed(first, node):
     name = name_of(node)
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED),
            "a running member that is removed stays away, although it has a join token")
-    t.ok(grants(node.start()), "a removed member joins anew at its next start")
+    t.ok(grants(node.start()), "a removed member rejoins at its next start")
     for node.alone in ([], t.unsupervised("such a daemon has to start over by itself")):
         t.wait_until(lambda: not name_of(node).isdigit() and name_of(node) in names(first))
         name = name_of(node)
         node.stop()
         t.same(first.member("remove", "--force", name)[0], 0, "a stopped member is removed")
         node.spawn()
-        t.ok(grants(node), "a member that was removed while stopped joins anew at its next start: " + str(node.alone))
+        t.ok(grants(node), "a member that was removed while stopped rejoins at its next start: " + str(node.alone))
     t.same(glob.glob(node.data + "/abandoned-*"), [], "old data of the same cluster are not kept")
 
 
@@ -139,7 +139,7 @@ def cut_off(first):
     t.ok(not any(shows(pid, join_token) for pid in pids), "ps does not show the join token")
     for pid in pids:
         t.suspend(pid)
-    first.restart()  # what it sends from now on does not reach the stopped machine
+    first.restart()  # closes the connection, so the paused node misses what follows
     first.member("remove", "--force", "brief")
     for pid in reversed(pids):
         os.kill(pid, signal.SIGCONT)

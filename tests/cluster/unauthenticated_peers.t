@@ -10,17 +10,17 @@ import time
 import cluster_test as c
 import lockfs_test as t
 
-# The stranger has all of these addresses.
+# The attacker can send from all of these addresses.
 NETWORK = "10.77.0.128/25"
 CONNECTIONS = 10000
 OPEN_AT_A_TIME = 600
-UNANSWERED = 200  # below the backlog of the port, beyond which a connection waits for a second
+UNANSWERED = 200  # less than the listen backlog, since an overflow delays a connection by a second
 GROWTH_MAX_KIB = 32 << 10
 HANDSHAKE = 22  # the type of a TLS record
 
 
 def overhear():
-    """What a member sends first when it dials this machine."""
+    """Captures and returns the first bytes that a member sends when it connects to this machine."""
     with socket.create_server(("", c.PORT)) as listener:
         while True:
             with listener.accept()[0] as connection:
@@ -72,7 +72,7 @@ def leader_changes(node):
     return int(node.cat(".lockfs", "metrics").split("\nlockfs_leader_changes_total ")[1].split()[0])
 
 
-def one_by_one(victim, stranger, hello):
+def one_by_one(victim, attacker, hello):
     cases = (("silence", [], "in time"),
              ("plaintext", [b"GET / HTTP/1.1\r\n\r\n"], "is refused"),
              ("a wrong key", [hello[:-1] + bytes([hello[-1] ^ 1])], "another key"),
@@ -80,21 +80,21 @@ def one_by_one(victim, stranger, hello):
              ("an oversized one", [b"\x16\x03\x01\x40\x00\x01\x01\x00\x00" + bytes(16380)], "too long"),
              ("one byte a second", [bytes([byte]) for byte in hello], "in time"))
     sources = ["10.77.0.%d" % (130 + i) for i in range(len(cases))]
-    calls = [stranger.agent().begin("knock", source, victim.address(), case[1])
+    calls = [attacker.agent().begin("knock", source, victim.address(), case[1])
              for source, case in zip(sources, cases)]
     for source, (what, parts, why), call in zip(sources, cases, calls):
         answer = call.finish(120)
         t.ok(answer is not None, what + ": the daemon hangs up")
         if parts != [hello]:
-            t.ok(not answer or answer[0] != HANDSHAKE, "the daemon answers a stranger with no handshake")
+            t.ok(not answer or answer[0] != HANDSHAKE, "the daemon sends no handshake to an unauthenticated peer")
         lines = t.wait_until(lambda: lines_about(victim, source))
-        t.ok(why in lines[0], "the daemon logs the stranger's address: " + lines[0])
+        t.ok(why in lines[0], "the daemon logs the peer's address: " + lines[0])
 
 
-def many(victim, stranger, hello):
+def many(victim, attacker, hello):
     before_kib = int(victim.status("VmHWM").split()[0])
     began = time.monotonic()
-    call = stranger.agent().begin("flood", victim.address(), hello)
+    call = attacker.agent().begin("flood", victim.address(), hello)
     served = [victim.serves()]
     while not t.comes_true(call.ready, 0.1):
         served.append(victim.serves())
@@ -102,7 +102,7 @@ def many(victim, stranger, hello):
     t.ok(all(served), "all %d requests are granted during %d connections" % (len(served), CONNECTIONS))
     growth_kib = int(victim.status("VmHWM").split()[0]) - before_kib
     t.note("the daemon has grown by %d KiB" % growth_kib)
-    if not os.environ.get("SANITIZE"):  # which keeps freed memory
+    if not os.environ.get("SANITIZE"):  # ASan does not reuse freed memory at once
         t.ok(growth_kib < GROWTH_MAX_KIB, "the daemon's memory stays bounded under a flood of connections")
     t.comes_true(lambda: lines_about(victim, "10.77.0.239"), 5)  # the log may leave this address out
     most = max(len(lines_about(victim, "10.77.0.%d" % (200 + i))) for i in range(40))
@@ -112,8 +112,8 @@ def many(victim, stranger, hello):
 def test():
     t.AGENT_CALLS.update(overhear=overhear, knock=knock, flood=flood)
     cluster = c.Cluster("--ttl", "30", "--election-ms", "1500", count=4, always=("--op-timeout", "30"))
-    one, two, victim, stranger = cluster
-    stranger.init.run("ip", "route", "add", "local", NETWORK, "dev", "lo")
+    one, two, victim, attacker = cluster
+    attacker.init.run("ip", "route", "add", "local", NETWORK, "dev", "lo")
     cluster.start(one, two, victim)
     one.make_unlimited()
     victim.stop()
@@ -126,10 +126,10 @@ def test():
     t.ok(leader_changes(victim) > changes, "a metric counts the change of the leader")
     holder = one.agent()
     fd = holder.acquire(one.unlimited("held"))
-    one_by_one(victim, stranger, hello)
-    many(victim, stranger, hello)
-    t.ok(isinstance(c.token_or_errno(holder, fd), int), "a claim outlasts the strangers' connections")
-    t.same(len(victim.members()), 3, "no stranger has become a member")
+    one_by_one(victim, attacker, hello)
+    many(victim, attacker, hello)
+    t.ok(isinstance(c.token_or_errno(holder, fd), int), "a claim outlasts the attacker's connections")
+    t.same(len(victim.members()), 3, "the attacker has not become a member")
     holder.kill()
 
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Three nodes are upgraded one after another, while a lockfile is held and locks are taken. The
-cluster changes its format when the last one is new; from then on older versions are refused."""
+"""Upgrades three nodes in turn to a build with a newer format, while a lockfile is held and locks are taken. The
+cluster switches to that format when the last node is upgraded, and then refuses older versions."""
 
 import cluster_test as c
 import lockfs_test as t

@@ -1,4 +1,4 @@
-"""What operators do to virtual machines: take snapshots, revert to them, clone and move them."""
+"""Simulates what operators do to virtual machines: take snapshots, revert to them, clone and move them."""
 
 import itertools
 import os
@@ -16,7 +16,7 @@ _numbers = itertools.count()
 
 
 def cluster(voters=3, learners=0, unused=0, **named):
-    """A running cluster, followed by `unused` machines without data. Of two "voters", the second is a spare."""
+    """Starts a cluster, and adds `unused` machines without data. With voters=2, the second node becomes a spare."""
     made = c.Cluster(*OPTIONS, count=voters + learners + unused, always=("--op-timeout", "3"), **named)
     for node in made:
         new_boot_id(node)
@@ -41,7 +41,7 @@ def reboot(node):
 
 
 def _copy_disk(source, target):
-    """An image of a disk keeps the inode and the times of the file `identity`, so it does not look like a copy."""
+    """Copies a data directory as a disk image would. `identity` keeps its inode and times, which hides the copying."""
     shutil.rmtree(target, ignore_errors=True)
     shutil.copytree(source, target, ignore=shutil.ignore_patterns("identity"))
     os.link(source + "/identity", target + "/identity")
@@ -75,7 +75,7 @@ def member_id(node):
 
 
 def await_record(node, *peers):
-    """Waits until these peers have stored that `node` has had all entries that it has applied by now."""
+    """Waits until each peer has stored a log position for `node` that covers all entries which `node` has applied."""
     def recorded(peer):
         members = [dict(impostor.decode(value)) for number, value in impostor.decode(impostor.stored_cluster(peer))
                    if number == 7]
@@ -99,7 +99,7 @@ def serves(node):
 
 
 def has_members(node, *members):
-    """Waits until the cluster consists of these nodes, and an odd number of those that may vote do."""
+    """Waits until the cluster consists of these nodes, with an odd number of voters and at most one spare."""
     def is_settled():
         found = t.outcome(node.members)
         if not isinstance(found, dict) or sorted(found) != sorted(member.name for member in members):

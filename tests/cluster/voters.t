@@ -45,7 +45,7 @@ def refused(node, what, words, *options):
 
 
 def emptied():
-    """An operator deletes a file that a message calls damaged. The node must not vote anew."""
+    """An operator deletes a voter's files. It must not vote again under the same identity."""
     nodes = voters()
     node = nodes[1]
     node.environment = t.preload("fixed_random")
@@ -72,18 +72,18 @@ def is_connected_to(port):
 
 
 def not_on_the_disk():
-    """A node that could not store its welcome has used its join token up, and is told what to do."""
+    """A node that cannot store the reply to its join has used up its join token, and is told what to do."""
     one, two, three = voters()
     join_token = one.start().new_join_token()
     one.pause()
     two.spawn("--join", join_token)
-    t.wait_until(lambda: is_connected_to(7101))  # by then it has tried whether it can write the file
-    os.mkdir(os.path.join(two.data, "cluster.new"))  # so that no file gets this name
+    t.wait_until(lambda: is_connected_to(7101))  # by now it has checked that it can write the file `cluster`
+    os.mkdir(os.path.join(two.data, "cluster.new"))  # keeps the daemon from creating this file
     one.resume()
-    t.same(two.wait(), t.EXIT_REFUSED, "a node whose disk does not take the key does not start")
+    t.same(two.wait(), t.EXIT_REFUSED, "a node that cannot store its key does not start")
     advice = re.search(r"cannot be written.*'lockfs member (remove \S+)'", two.log())
     t.ok(advice, "a node that cannot store its key says why, and how to remove its member")
-    refused(three, "with the join token of that one", "used up", "--join", join_token)
+    refused(three, "with the join token that the failed node has used", "used up", "--join", join_token)
     os.rmdir(os.path.join(two.data, "cluster.new"))
     t.same(one.member(*advice[1].split())[0], 0, "the advised lockfs member remove succeeds")
     two.start("--join", one.new_join_token())
@@ -112,7 +112,7 @@ def not_removed():
          "one of the last two living voters is not removed")
     nodes[1].kill()
     t.wait_until(lambda: "no quorum" in nodes[0].member()[1])
-    t.ok("Recover from a lost quorum" in refusal(names()[1]), "without a majority, the advice is to recover")
+    t.ok("Recover from a lost quorum" in refusal(names()[1]), "without a quorum, the advice is to recover")
     nodes[0].kill()
 
 
@@ -123,7 +123,7 @@ def fill(directory):
 
 
 def grow_log(path):
-    """Grows the log by so much that it is cut off."""
+    """Writes enough to make the nodes compact their logs."""
     fd = t.acquire(path)
     for _ in range(3 * LOG_BYTES // 4096):
         os.pwrite(fd, b"x" * 4096, 0)
@@ -135,7 +135,7 @@ def refusals(node):
 
 
 def tries_again():
-    """A disk is full, and the log ends before those of the others begin."""
+    """A voter with a full disk is so far behind that it needs a snapshot."""
     nodes = voters()
     for node in nodes:
         node.options += ["--snapshot-log-bytes", str(LOG_BYTES)]

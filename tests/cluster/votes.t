@@ -86,7 +86,7 @@ def voter_dies(cluster):
     before = len(three.log())
     two.kill()
     t.ok(t.comes_true(lambda: "A spare will take over the vote of node2" in one.member()[1], 30),
-         "`lockfs member` says that a silent voter need not be replaced")
+         "`lockfs member` says that an unreachable voter need not be replaced")
     t.ok(vote(four, one, three, four), "a voter that has died loses its vote, long before it counts as away")
     t.ok(t.comes_true(lambda: "the voters are now node1 " in three.log_since(before), 30), "the log says who votes now")
     start(cluster, two)
@@ -163,10 +163,10 @@ def third_without_mount(cluster):
     third.spawn("--join", cluster.join_token())
     t.ok(vote(one, one, two, third), "a node without a mount becomes the third voter, as an ordinary user")
     third.wait_for_log("without a mount, data in")
-    server = third.worker()
-    t.same(third.shared_agent().code_and_output([program, "--reload", str(server)])[0], 0,
+    worker = third.worker()
+    t.same(third.shared_agent().code_and_output([program, "--reload", str(worker)])[0], 0,
            "a node without a mount can be reloaded")
-    t.ok(third.worker() != server and "stopping" not in third.log(),
+    t.ok(third.worker() != worker and "stopping" not in third.log(),
          "a reload of a node without a mount replaces the worker without a stop")
     third.shared_agent().code_and_output(["kill", "-%d" % signal.SIGKILL, str(third.worker())])
     t.ok(t.comes_true(lambda: "without a mount, data in" in third.log().partition("has died")[2], 30),

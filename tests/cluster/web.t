@@ -70,7 +70,7 @@ def health(cluster, page):
         page.evaluate(FORGE % change, source)
         t.ok(complains(page, text), "after %s: %s, the line says: %s" % (source, change, text))
     page.evaluate(FORGE % "", "")
-    t.ok(page.shows("#health", WELL), "all is well again when the answers are")
+    t.ok(page.shows("#health", WELL), "all is well again when the responses are no longer forged")
     script = page.devtools("Page.addScriptToEvaluateOnNewDocument", source="""const real = fetch.bind(window);
         window.fetch = (name, options) => (name === "jobs" ? new Promise(() => {}) : real(name, options));""")
     page.evaluate("location.reload()")
@@ -197,7 +197,7 @@ COVERED = """
 
 
 def markers(one, page):
-    """Runs that fail just after another holder of a pool has begun get their markers where its name is."""
+    """Makes runs fail just after another holder of the pool has started, so that their markers fall near its label."""
     b.run(one, "lockfs create --limit 2 $M/pool; lockfs lock $M/pool --reason long; "
           "for _ in 1 2 3 4; do sleep 0.7; lockfs run --record $M/pool -- false; done; true")
     page.evaluate("document.querySelector('[data-range=\"1m\"]').click()")
@@ -254,7 +254,7 @@ def outages(cluster, page):
 
 
 def processor_s(pid):
-    """Of the process, and of its children that have ended."""
+    """Returns the CPU time of the process, and that of its children that have exited."""
     ticks = [int(field) / os.sysconf("SC_CLK_TCK") for field in t.cat("/proc/%d/stat" % pid).rpartition(") ")[2].split()[11:15]]
     return ticks[0] + ticks[1], ticks[2] + ticks[3]
 
@@ -271,7 +271,7 @@ WATCH = """new MutationObserver(() => { if (document.querySelector("#locks tbody
 
 
 def filter_costs_ms(page, text):
-    """The time that a key takes, and the processor time of the page in it, which a busy machine does not lengthen."""
+    """Types into the filter. Returns the elapsed time, and the page's CPU time, which does not depend on load."""
     def used_ms():
         return 1000 * next(one["value"] for one in page.devtools("Performance.getMetrics")["metrics"] if one["name"] == "TaskDuration")
     before = used_ms()
@@ -323,7 +323,7 @@ def servers(one, page, server):
     t.ok(complains(page, "was restarted"), "the page says that its address is no longer valid")
     page.open(address + "#filter=db")
     t.ok(page.shows("#freshness", "live") and page.shows("footer", "rights of nobody", "are left out") and page.shows("#locks", "Nothing matches"),
-         "an ordinary user's page lacks a closed lock, and says that such locks are left out")
+         "an ordinary user's page lacks a private lock, and says that such locks are left out")
     one.process.terminate()
     one.process.wait()
     t.ok(complains(page, "lockfsd does not answer", "last read"), "the page says that the daemon is gone")

@@ -1,15 +1,15 @@
 """
-Clients that use the mounts by system calls alone, and write a line of JSON for each call.
+Clients that access the mounts only through system calls, and record each call as a line of JSON.
 
-Each record has the `model` and the `keys` that it is judged by, its `op`, its `result` ("ok" or the
-name of an errno), and the times `t0` before the call and `t1` after it. The record of a hold covers
-a lock from the request to the release, and has in addition, if the lock was granted:
+Each record has the `model` and the `keys` under which it is checked, its `op`, its `result` ("ok" or the name of an
+errno), and the times `t0` before the call and `t1` after it. A "hold" record covers a lock from the request to the
+release. If the lock was granted, it also has these fields:
   token     the token of the claim
-  valid     after this time the node has still said that the claim is valid
+  valid     the start of the last call in which the node confirmed the claim
   promised  the end of the longest lease that the node has promised
-  lost      the errno with which the node has stopped saying so
-  relied    until this time the client has relied on the promise, since nobody told it of the loss
-  release   how the client has given the lock up, with the result in `released`, at the time `t2`
+  lost      the errno of the first call that failed to confirm the claim
+  relied    the time until which the client relied on its lease, because it got no loss signal
+  release   how the client released the lock; `released` is the result of that call, and `t2` its end
 
 A lockfile or a manual claim has the calls "take" and "release", with their `holder`. The calls of a
 client that stays on one machine have the `boot` id of that machine.
@@ -31,22 +31,23 @@ from . import backups
 from .lasting import ATTEMPTS, SECOND
 from .models import NAMES, REFUSALS, is_answered
 
-# Clients wake at the same instants, so that few calls make many races.
+# All clients wake up at multiples of this interval, so that their calls often race.
 TICK_NS = SECOND // 8
-# New keys are used so often, which keeps each search short.
+# Clients switch to new keys at these intervals. That keeps the history of each key short enough to search.
 FILE_PERIOD_S, LOCK_PERIOD_S = 3, 15
 LIMITS = {"one": 1, "two": 2}
 LOSS_SIGNAL = signal.SIGUSR2
 JOB_PERIOD_S = 2
-# A client keeps its lockfiles for so long after it has seen that its machine is to leave.
+# When its node is being removed, a client keeps its lockfiles for this much longer.
 LINGER_S = 2
-# A larger backup has the ballast of full disks, and is abandoned.
+# Clients abandon a backup above this size. It contains the files that the fault `fill_disks` has written.
 BACKUP_MAX_BYTES = 4 << 20
 
 FILE_WORK = ("register", "log", "names")
 LOCK_WORK = ("short_lock", "root_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
 LASTING_WORK = ("lockfiles", "by_hand", "job", "backup")
-# A client that goes from node to node has neither a PID nor a machine, which these need.
+# A resident client runs on one machine. A roaming client runs outside and uses the mounts of several nodes, so it
+# cannot do the work that needs a PID on the node's machine.
 RESIDENT_WORK = ("claim", "long_lock", "lockfiles", "by_hand")
 ROAMING_WORK = ("backup",)
 
@@ -57,14 +58,14 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def clock():
-    """Returns a clock that nobody slews, and that shows the same in all time namespaces."""
+    """Returns a clock that is never slewed, and that shows the same time in all time namespaces."""
     offsets = t.outcome(t.cat, "/proc/self/timens_offsets").split()
     ahead = int(offsets[1]) * SECOND if offsets[0] == "monotonic" else 0
     return lambda: time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW) - ahead
 
 
 def _directories(name, seconds):
-    """What must exist before a round of this length begins: paths, and the limits of the locks."""
+    """Returns the directories that a round of this length needs, each with its lock limit or None."""
     made = {"files/" + name: None, name + ".unlimited": "unlimited"}
     for period in range(int(seconds) // FILE_PERIOD_S + 1):
         made["files/%s/names.%d" % (name, period)] = None
@@ -74,7 +75,8 @@ def _directories(name, seconds):
 
 
 def preparation(name, seconds):
-    """The script that prepares a round. The padding makes a backup take several reads from `first` to `last`."""
+    """Returns the script that prepares a round. The file `padding` separates `first` and `last` in a backup, so that
+    they are not returned by the same read."""
     made = _directories(name, seconds)
     return ("for d in %s; do test -d $d || mkdir $d; done; " % " ".join(made) +
             "".join("echo %s >|%s/.limit; " % (limit, path) for path, limit in made.items() if limit) +
@@ -82,7 +84,7 @@ def preparation(name, seconds):
 
 
 def note_of_operator(directory, op, t0, **more):
-    """Adds to the history what the test itself has done or seen since `t0`, and returns that record."""
+    """Records an action or observation of the test itself, which began at `t0`. Returns the record."""
     record = dict(model="operator", keys=[], op=op, t0=t0, t1=clock()(), result="ok") | more
     with open(directory + "/client0.jsonl", "a") as journal:
         journal.write(json.dumps(record) + "\n")
@@ -90,7 +92,7 @@ def note_of_operator(directory, op, t0, **more):
 
 
 def _attempt(action, *args):
-    """("ok", what the action returned), or (the name of an errno, None)."""
+    """Calls the action. Returns ("ok", its result), or (the name of an errno, None)."""
     got = t.outcome(lambda: [action(*args)])
     return (got, None) if isinstance(got, str) else ("ok", got[0])
 
@@ -107,7 +109,7 @@ def _read(fd):
 
 
 def _list(fd):
-    """One getdents64(2), since a listing that takes several calls is not of one moment."""
+    """Lists a directory with a single getdents64(2), because a listing that takes several calls is not atomic."""
     os.lseek(fd, 0, os.SEEK_SET)
     buffer = ctypes.create_string_buffer(4096)
     size = _libc.getdents64(fd, buffer, len(buffer))
@@ -120,7 +122,8 @@ def _list(fd):
 
 
 class Mount:
-    """A mount that is held open, so that no call reaches what lies below it or comes after it."""
+    """An open descriptor of a mount's root. Calls are relative to it, so after an unmount they cannot reach the
+    underlying directory or a later mount."""
 
     def __init__(self, path, number):
         self.number, self.files = number, {}
@@ -137,7 +140,7 @@ class Mount:
         return os.open(name, flags, 0o666, dir_fd=self.fd)
 
     def kept_open(self, name, flags):
-        """The lookup of an open(2) before each call would hide a stale read."""
+        """Returns a cached descriptor. Reopening the file would cause a lookup, which could hide a stale read."""
         if name not in self.files:
             self._close_files()
             self.files[name] = self.open(name, flags)
@@ -167,10 +170,8 @@ class Mount:
 
 
 class Client:
-    """
-    `paths` has the mount point of each node that it uses. A client with several nodes goes from one
-    to another, so that real time orders calls on different nodes within microseconds.
-    """
+    """`paths` maps each node that the client uses to its mount point. A client with several nodes alternates between
+    them, so that a call on one node begins only microseconds after a call on another has ended."""
 
     def __init__(self, number, paths, plan):
         self.number, self.paths, self.plan = number, paths, plan
@@ -180,9 +181,10 @@ class Client:
         self.is_resident = len(paths) == 1
         self.mounts, self.avoided_until, self.count = {}, {}, 0
         self.node = self.mount = None
-        # Each change without an answer doubles the search, so a client makes one for each key.
+        # The keys on which a change has had an unknown outcome. Each such change doubles the checker's search, so the
+        # client stops changing these keys.
         self.spoiled = set()
-        # What the client has taken to keep it, and all lockfiles that it has ever asked for.
+        # The locks that the client holds permanently, and all lockfiles that it has ever used.
         self.kept, self.lockfile_keys = set(), set()
         self.stays_until = 0
 
@@ -206,7 +208,7 @@ class Client:
         return "%s.%d" % (pattern % self.plan["name"], elapsed // (period_s * SECOND))
 
     def choose_node(self):
-        """Returns whether there is a node to use."""
+        """Picks a random node for the next call. Returns False if it finds no usable one."""
         usable = [node for node in self.paths if self.avoided_until.get(node, 0) < self.now()]
         if not usable:
             return False
@@ -229,7 +231,7 @@ class Client:
         self.journal.write(json.dumps(dict(record, client=self.number, node=self.node)) + "\n")
 
     def prepare(self, action, *args):
-        """A call that no model knows. Returns None if it fails."""
+        """Makes a preparatory call, such as an open, that no model checks. Returns None if it fails."""
         t0 = self.now()
         result, value = _attempt(action, *args)
         if result != "ok":
@@ -275,7 +277,7 @@ class Client:
 
     def names(self):
         key = self.key("files/%s/names", FILE_PERIOD_S)
-        # This generator is the same for all clients, which therefore often make one call at once.
+        # All clients use the same seed during a tick, so they often make the same call at the same time.
         common = random.Random(self.now() // TICK_NS)
         for rng in (common if self.rng.random() < 0.7 else self.rng, self.rng):
             changes = [] if key in self.spoiled else ["symlink", "symlink", "unlink", "rename", "rename"]
@@ -299,7 +301,7 @@ class Client:
         return self.call("names", key, op, action, name=name, **more)
 
     def read_back(self, model, key):
-        """Returns whether the calls were answered."""
+        """Reads the current state of a key into the history. Returns whether all calls were answered."""
         if not self.choose_node():
             return False
         if model == "names":
@@ -361,7 +363,8 @@ class Client:
         if result == "ok":
             return
         r["lost"] = result
-        # A holder that did not ask again would know nothing of a daemon that has died.
+        # A holder that does not poll would not notice that the daemon has died. Unless it got the loss signal, it would
+        # rely on its lease until the end.
         if result != "ESTALE" and self.is_resident and "token" in r:
             # A frozen client can get a signal that nobody has sent: findings/python-sigtimedwait-pause.sh.
             got = signal.sigtimedwait([LOSS_SIGNAL], max(0, r["promised"] - self.now()) / SECOND)
@@ -372,7 +375,7 @@ class Client:
         def unlink():
             os.unlink(name, dir_fd=self.mount.fd)
         r["release"] = self.rng.choice(["unlock", "unlock", "close"])
-        # A failed call of the work has closed the mount.
+        # If a call in `work` has failed, back_off() has closed the mount.
         can_unlink = r["kind"] == "excl" and self.node in self.mounts
         if r["release"] == "close":
             r["released"], _ = _attempt(os.close, fd)
@@ -382,7 +385,7 @@ class Client:
         if r["release"] == "unlock":
             t.outcome(os.close, fd)
         elif can_unlink and self.rng.random() < 0.5:
-            # Many programs remove their lockfile after the close. That must end no other claim.
+            # Many programs remove their lockfile after the close. That must not release another client's claim.
             t.outcome(unlink)
 
     def hold_shortly(self, pattern, kinds):
@@ -394,7 +397,7 @@ class Client:
         self.hold_shortly("%s.unlimited/short", ["flock", "ofd", "posix", "excl"])
 
     def root_lock(self):
-        """Many scripts remove the file that they lock. In the root that must let no second holder in."""
+        """Many scripts remove the file that they lock. In the mount's root, that must not admit a second holder."""
         self.hold_shortly("%s.short", ["flock", "ofd", "posix"])
         if self.rng.random() < 0.3 and self.choose_node():
             t.outcome(os.unlink, self.key("%s.short", LOCK_PERIOD_S), dir_fd=self.mount.fd)
@@ -421,14 +424,14 @@ class Client:
             self.call("lock", key, "holders", lambda: self.mount.holders(key))
 
     def byte_range(self):
-        """Each byte is a key."""
+        """Locks a byte range. The checker treats each byte as a separate lock."""
         name = self.key("files/%s/bytes", LOCK_PERIOD_S)
         start, length = self.rng.randrange(2), self.rng.randint(1, 2)
         self.hold(["%s@%d" % (name, byte) for byte in range(start, start + length)], name, ["ofd", "posix"],
                   self.rng.random() * 0.02, shared=self.rng.random() < 0.3, span=(start, length))
 
     def counter(self):
-        """Reads and writes under a lock, and does not ask in between whether it still has it."""
+        """Reads and then writes a file under a lock, without checking in between that the lock is still held."""
         kind = self.rng.choice(["flock", "ofd"])
         key = self.key("files/%s/counter." + kind, LOCK_PERIOD_S)
         pause_s = self.rng.random() * (1.6 * self.plan["long_s"] if self.rng.random() < 0.02 else 0.02)
@@ -443,16 +446,16 @@ class Client:
     # ---- lockfiles
 
     def on_lockfile(self, key, op, action):
-        """Returns whether the call has succeeded."""
+        """Makes and records a call on a lockfile. Returns whether it succeeded."""
         self.lockfile_keys.add(key)
         return self.choose_node() and self.call("lockfile", key, op, action, holder=self.number)["result"] == "ok"
 
     def remove_lockfile(self, key):
-        """The lockfile has a PID or a unique name, so this never removes that of another node."""
+        """Removes the client's lockfile. This cannot remove another node's, since each has a PID or a unique name."""
         self.on_lockfile(key, "release", lambda: os.unlink(key, dir_fd=self.mount.fd))
 
     def keep_lockfile(self, in_root=False):
-        """Each boot of a machine makes one lockfile, which it removes only to leave the cluster."""
+        """Creates one lockfile per boot, or checks that it still exists. The client keeps it until its node leaves."""
         key = ("%s.%s.pid" if in_root else "files/%s/%s.pid") % (self.plan["name"], self.mount.boot)
         if key in self.kept:
             self.on_lockfile(key, "stat", lambda: os.lstat(key, dir_fd=self.mount.fd))
@@ -479,10 +482,10 @@ class Client:
             time.sleep(self.rng.random() * 0.1)
         self.remove_lockfile(key)
 
-    # ---- locks by hand
+    # ---- manual claims
 
     def on_manual(self, key, op, holder, action, **more):
-        """Returns whether the call has succeeded."""
+        """Makes and records a call on a manual claim. Returns whether it succeeded."""
         return self.choose_node() and self.call("manual", key, op, lambda: self.mount.use(key, t.PLAIN, action),
                                                 holder=holder, **more)["result"] == "ok"
 
@@ -493,7 +496,7 @@ class Client:
         return self.on_manual(key, "take", holder, take, ms=ms)
 
     def keep_by_hand(self):
-        """This lock has no time, so it outlasts all faults and its machine."""
+        """Takes a manual claim without a time limit. It must survive all faults, even the loss of this machine."""
         key = "%s.kept%d" % (self.plan["name"], self.number)
         if key not in self.kept and self.take_by_hand(key, self.unique(), 0):
             self.kept.add(key)
@@ -508,12 +511,12 @@ class Client:
     # ---- jobs
 
     def job(self):
-        """Each period is a key. Some runs fail, and some end only with their claim."""
+        """Runs a periodic job, with one key per period. Some runs fail, and some release the lock without a result."""
         name, status = self.key("%s.job", LOCK_PERIOD_S), self.rng.choice([0, 0, 1, 1, None])
 
         def end(fd):
             fcntl.ioctl(fd, t.IOC_END_RUN, struct.pack("I", status))
-            # The end is not waited for, but it is committed before a later write (rule C6).
+            # The ioctl does not wait for its commit. This write does, and is committed after it (rule C6).
             os.pwrite(fd, b"x", 0)
 
         def run(fd):
@@ -537,7 +540,7 @@ class Client:
                 self.call("contents", key, "append", lambda: os.write(fd, value.encode()), value=value)
 
     def backup(self):
-        """Reads a backup, and changes two files when it is between them."""
+        """Reads a backup. Midway between the files `first` and `last`, appends to both of them."""
         def read(fd):
             text, is_marked = b"", False
             while len(text) < BACKUP_MAX_BYTES and (piece := os.read(fd, 65536 if is_marked else 4096)):
@@ -569,7 +572,7 @@ class Client:
 def run_client(number, paths, plan, work):
     signal.pthread_sigmask(signal.SIG_BLOCK, [LOSS_SIGNAL])
     client = Client(number, paths, plan)
-    # The removal of a member waits for its lockfiles, also after the time of the round.
+    # Removing a member waits until its lockfiles are gone, so their clients keep running after the round's end.
     is_over = client.is_stopped if work == "lockfiles" else client.is_over
     while not is_over():
         getattr(client, work)()
@@ -579,7 +582,7 @@ def run_client(number, paths, plan, work):
 
 
 def read_back(number, paths, plan, keys):
-    """After the faults, all that was acknowledged must still be there. Returns the unread keys."""
+    """Reads all keys after the faults, so that the checker can detect lost changes. Returns the keys left unread."""
     client = Client(number, paths, plan)
     unread = next((keys[i:] for i, key in enumerate(keys)
                    if not t.comes_true(lambda key=key: client.read_back(*key), 60)), [])
@@ -588,7 +591,7 @@ def read_back(number, paths, plan, keys):
 
 
 def take_and_keep(number, paths, plan, in_root):
-    """Takes a lockfile and a lock by hand."""
+    """Takes a lockfile and a manual claim, and releases neither."""
     client = Client(number, paths, plan)
     if client.choose_node():
         client.keep_lockfile(in_root)

@@ -23,16 +23,16 @@ GROUPS = {
                 "fill_disks", "power", "power_all"],
     "members": ["add", "add_learner", "remove", "drain", "replace", "lead", "rekey", "change_ttl", "damage_log",
                 "damage_snapshot"],
-    # No caller may notice these.
+    # These faults must be invisible to the clients.
     "live_restarts": ["take_over"],
 }
-# The contents of an unlinked file would stay for an hour, and fill the disks of a long run.
+# Truncate rather than unlink. An unlinked file's contents are kept for an hour, and would fill the disks of a long run.
 DROP_BALLAST = "truncate -c -s0 files/ballast*"
 
 
 class Faults:
     def __init__(self, fleet, names, seed, ttl_s, groups=GROUPS):
-        """`names` has groups and single faults."""
+        """`names` selects the faults to inject. Each is the name of a fault or of a group."""
         chosen = {fault for name in names for fault in groups.get(name, [name])}
         if unknown := chosen.difference(*groups.values()):
             raise ValueError("no such fault: " + ", ".join(unknown))
@@ -45,13 +45,13 @@ class Faults:
         self.ended, self.now, self.log, self.directory = threading.Event(), clock(), None, None
 
     def run(self, directory, is_enough):
-        """Injects faults until is_enough(), and undoes the last ones."""
+        """Injects random faults until is_enough() returns true, and then undoes those that are still active."""
         threads = [threading.Thread(target=self._inject, name=group, args=(group,), daemon=True)
                    for group, faults in self.groups.items() if faults]
         self._run_threads(directory, threads, is_enough)
 
     def run_one(self, directory, group, fault, *arguments):
-        """Injects this fault for its whole length, and undoes it."""
+        """Injects one fault, lets it last for its full duration, and undoes it."""
         thread = threading.Thread(target=self.inject, name=group, args=(group, fault, *arguments), daemon=True)
         self._run_threads(directory, [thread], lambda: not thread.is_alive())
 
@@ -82,7 +82,7 @@ class Faults:
     def inject(self, group, fault, *arguments):
         self.say("begin", fault)
         try:
-            # A fault returns False if the cluster offers no place for it now.
+            # A fault returns False if it is not applicable in the cluster's current state.
             if getattr(self, fault)(*arguments) is not False:
                 self.counts[fault] += 1
             if group == "network":
@@ -101,10 +101,11 @@ class Faults:
         self.log.write(" ".join(map(str, (self.now(), time.strftime("%T"), *words))) + "\n")
 
     def duration_s(self):
-        """Shorter than an election, longer than one, about a lease, or longer."""
+        """Returns a random duration: below or above an election timeout, about one lease, or longer than a lease."""
         return self.rng.choice([0.3, 1.5, 0.85 * self.ttl_s, 1.5 * self.ttl_s]) * self.rng.uniform(0.7, 1.3)
 
     def last(self):
+        """Lets the current fault last for a random time."""
         self.ended.wait(self.duration_s())
 
     def established(self):
@@ -147,7 +148,7 @@ class Faults:
         self.last()
 
     def bridge(self):
-        """One node reaches both halves."""
+        """Splits the cluster in two, except for one node that can still reach both halves."""
         members = self.fleet.members
         _, *rest = self.rng.sample(members, len(members))
         self.cut(rest[::2], rest[1::2])
@@ -245,7 +246,7 @@ class Faults:
         self.say("  full", full)
         for machine in full:
             machine.fill_disk()
-        # The daemons have room in reserve, which only a growing state uses up.
+        # The daemons have preallocated disk space. Enlarge the state until that is used up too.
         writer = self.anyone()
         writer.shell(2 * self.ttl_s, "for i in $(seq 200); do head -c 65536 /dev/zero >files/ballast$i; done")
         self.last()
@@ -273,7 +274,7 @@ class Faults:
             self.fleet.settle()
 
     def change_members(self, change):
-        """The change begins among the other faults. They pause afterwards until it is complete."""
+        """Starts a membership change while other faults are active. Then suspends those until it is complete."""
         leader, rows = self.fleet.view()
         done = bool(leader) and change(leader, rows)
         self.say("  accepted:", done)
@@ -315,7 +316,7 @@ class Faults:
         return not machine.is_learner and machine.shell(8, "echo ttl %d >|.lockfs/settings" % ttl_s)[0] == 0
 
     def alone(self, fault):
-        """A fault that lockfs withstands only while all other nodes are well."""
+        """Injects a fault while no other is active. lockfs tolerates it only if all other nodes are healthy."""
         with self.locks["network"], self.locks["process"]:
             self.fleet.settle()
             done = fault()
@@ -323,17 +324,17 @@ class Faults:
         return done
 
     def rekey(self):
-        """A member that misses the new key is locked out."""
+        """Rotates the cluster key. No other fault may be active, since a member that misses the key is locked out."""
         return self.alone(lambda: self.leader().member("rekey")[0] == 0)
 
     def drain(self):
-        """Removes a member that is well, so that the removal must wait for its lockfiles."""
+        """Removes a member that is healthy, so that the removal must wait for its lockfiles."""
         def remove():
             leader, rows = self.fleet.view()
             if not (term := leader and leader.term_as_leader()):
                 return False
             row, since = self.rng.choice([row for row in rows if row[3] != "self"]), self.now()
-            # The judge needs a call of that member in this term.
+            # Let the member complete a call in this term, which proves to the checker that it is alive.
             time.sleep(1)
             t0, code, t1 = self.now(), leader.member("remove", row[0])[0], self.now()
             if code == 0 and leader.term_as_leader() == term:

@@ -7,7 +7,7 @@ import json
 from . import lasting, models
 from .search import CONFIGURATIONS_MAX, Verdict, search
 
-# What a finding contradicts.
+# The guarantees. Each finding names the one that was violated.
 EXCLUSION = "no lock has more valid claims than its limit (B1)"
 TOKENS = "each token is larger than all earlier ones (B2)"
 LEASES = "a lease that was promised holds, unless its holder was told (B3)"
@@ -44,7 +44,8 @@ def _tokens(grants, token_before):
 
 
 def _too_many(grants, until):
-    """The first claims that exceed the limit, if each counts from its answer to until(claim)."""
+    """Returns the first set of simultaneous claims that exceeds the lock's limit, or None. A claim counts as held from
+    the reply that granted it to the time until(claim)."""
     held = []
     for grant in sorted(grants, key=lambda grant: grant["t1"]):
         held = [claim for claim in (*held, grant) if until(claim) >= grant["t1"]]
@@ -65,7 +66,7 @@ def _has_failed(record):
 
 
 def judge(description, records, configurations_max=CONFIGURATIONS_MAX):
-    """Returns the findings, and counts of what was judged."""
+    """Checks a history. Returns the violations, and statistics of what was checked."""
     steady = description["steady"]
     grants = [r for r in records if "token" in r]
     failures = [r for r in records if _has_failed(r)]
@@ -77,7 +78,7 @@ def judge(description, records, configurations_max=CONFIGURATIONS_MAX):
     if steady:
         findings += [Finding(NO_FAILURES, r["op"], [r]) for r in failures]
 
-    # Linearizability is local (Herlihy and Wing), so each key is judged by itself.
+    # Linearizability is local (Herlihy and Wing), so each key is checked separately.
     parts, commits = collections.defaultdict(list), models.Commits(grants)
     for r in records:
         for key in r["keys"]:

@@ -1,7 +1,7 @@
 """Checks the state that outlives a file descriptor: lockfiles, manual claims, job records and backups.
 
-No verdict assumes that anything is fast. Under faults, a node counts as alive only for as long as its
-answered calls prove it, so on a busy machine less is judged, and nothing is judged wrongly.
+No check assumes that anything is fast. Under faults, a node counts as alive only while its successful calls prove that.
+On a busy machine, fewer cases are therefore checked, but there are no false alarms.
 """
 
 import collections
@@ -10,18 +10,19 @@ from .models import is_answered
 from .search import NEVER
 
 LOCKFILES = "a living machine keeps its lockfile until it removes it (C21)"
-MANUAL = "a lock by hand stays for its time, or until it is given back (C27)"
-FREED = "closed claims, waits, lockfiles of dead machines and locks whose time is over come free (B4, C21, C27)"
+MANUAL = "a manual claim is held until it expires or is released (C27)"
+FREED = "closed claims, waiters, lockfiles of dead machines and expired manual claims are removed (B4, C21, C27)"
 REMOVALS = "a living member is not removed while it has a lockfile (C15)"
 JOBS = "a job runs until it has succeeded or used up its attempts, and no more often (C25)"
-BACKUPS = "a backup shows one moment, and has no lockfiles"
+BACKUPS = "a backup is a consistent snapshot, and has no lockfiles"
 RESTORES = "a restored cluster has what its backup had (C14)"
 RULES = (LOCKFILES, MANUAL, FREED, REMOVALS, JOBS, BACKUPS, RESTORES)
 
 SECOND = 10**9
-# A lockfile outlasts the TTL by so much.
+# An unreachable node keeps its lockfiles for the TTL plus this grace period.
 GRACE_NS = 15 * SECOND
-# A member is silent three seconds after its last ping, which may be a second older than its last command.
+# For this long after a member's command, the leader is certain to consider it alive. The leader waits for three seconds
+# after the last ping, but that ping may be a second older than the command.
 NOT_SILENT_NS = 3 * SECOND // 2
 ATTEMPTS = 2
 
@@ -35,7 +36,7 @@ def _key(record):
 
 
 class History:
-    """`records` are in the order in which the calls began. Each verdict yields a rule, a place and records."""
+    """`records` must be sorted by start time. Each check yields (rule, where, records) for every violation."""
 
     def __init__(self, description, records):
         self.description, self.counts = description, collections.Counter()
@@ -49,7 +50,8 @@ class History:
             self.signs_of_life[r["boot"]].append(r)
 
     def _heard_until(self, first, silence_ns):
-        """From the call `first` until this time, the leader has never missed its machine for so long."""
+        """Returns the earliest time at which the leader might not have heard for `silence_ns` from the machine that
+        made the call `first`."""
         end = first["t0"] + silence_ns
         for r in self.signs_of_life[first["boot"]]:
             if r["t1"] < end:
@@ -63,13 +65,14 @@ class History:
     def _may_expire(self, take):
         if take["model"] == "manual":
             return take["t0"] + take["ms"] * 10**6 if take["ms"] else NEVER
-        # Nothing proves that an idle machine lives. Its lockfile's time is longer than any stall.
+        # In an idle round, no calls prove that a machine is alive. If it is up at the end, it must have kept its
+        # lockfile, because no stall lasts as long as a lockfile's timeout.
         if self.description.get("idle") and take["boot"] in self.by_op["left"][-1]["boots"]:
             return NEVER
         return self._heard_until(take, self.description["ttl_s"] * SECOND + GRACE_NS)
 
     def held_until(self, take):
-        """What a call has taken is certainly held from its answer until this time."""
+        """Returns the time until which the lock that the call `take` acquired is certainly held."""
         return min([self._may_expire(take)] + [r["t0"] for r in self._releases(take)])
 
     def _contradictions(self, take):
@@ -94,13 +97,13 @@ class History:
 
     def _holders(self):
         for take in _ok(self.by_op["take"]):
-            rule, name = (MANUAL, "locks by hand") if take["model"] == "manual" else (LOCKFILES, "lockfiles")
+            rule, name = (MANUAL, "manual claims") if take["model"] == "manual" else (LOCKFILES, "lockfiles")
             self.counts[name] += 1
             if wrong := list(self._contradictions(take)):
                 yield rule, _key(take), [take, *wrong]
 
     def overdue(self, left):
-        """What must still come free of all that is `left` after the faults and the clients have ended."""
+        """Returns what should have been released by now. `left` lists what remains after all faults and clients."""
         def may_stay(take):
             if (take["result"] != "ok" and is_answered(take)) or _ok(self._releases(take)):
                 return False
@@ -118,7 +121,8 @@ class History:
                 yield FREED, what, [left]
 
     def _removals(self):
-        """A silent member leaves at once. Only calls that went to the same leader prove that it was not."""
+        """Checks that removing a member waits for its lockfiles. An unreachable member is removed at once, so the check
+        applies only if calls under the same leader prove that the member was reachable."""
         for removal in _ok(self.by_op["drain"]):
             before = [r for r in self.signs_of_life[removal["boot"]]
                       if removal["leads_since"] < r["t0"] and r["t1"] < removal["t0"]]
@@ -147,8 +151,8 @@ class History:
                     yield JOBS, key + " was skipped", [refusal, *calls]
 
     def _backups(self):
-        """The moment of a backup is after the beginning of all that it has, and before the answer to all
-        that it lacks."""
+        """Checks that each backup shows the state at one instant. That instant must be after the start of every call
+        that the backup includes, and before the reply to every call that it omits."""
         grants = [r for r in self.by_op["hold"] if "token" in r]
         lockfiles = {_key(r) for r in self.by_op["take"] if r["model"] == "lockfile"}
         for backup in _ok(self.by_op["backup"]):

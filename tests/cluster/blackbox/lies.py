@@ -1,8 +1,7 @@
 """Tests the checker by falsifying the history of a round without faults. It must detect each such "lie".
 
-A lie gets the records of one key. It yields lists of records, each a history that cannot have
-happened whatever the timing was, or nothing if this key offers no place for it. A lie whose model is
-EVERYTHING gets the whole history.
+A lie is a function that takes the records of one key, or all records if its model is EVERYTHING. It yields altered
+histories that are impossible under any timing. It yields nothing if the records lack the calls that it needs.
 """
 
 from . import judge, lasting
@@ -19,7 +18,7 @@ def _lie(model, *rules):
 
 
 def _successive(records, *tests):
-    """A successful call for each test, each of which began after the one before had ended."""
+    """Yields at most one list of successful calls that match the predicates `tests` in order, and do not overlap."""
     found = []
     for r in records:
         follows = not found or found[-1].get("t2", found[-1]["t1"]) < r["t0"]
@@ -43,7 +42,7 @@ def _changed(records, record, **changes):
 
 
 def _call(like, t0, op, result="ok", **more):
-    """A very short call on a node of its own."""
+    """Returns a fake record, based on `like`, of a very short call on a node that no client uses."""
     call = dict(like, node=0, client=0, t0=t0, t1=t0 + 1, op=op, result=result, **more)
     call.pop("token", None)
     return call
@@ -84,7 +83,7 @@ def an_update_under_a_lock_is_lost(records):
 
 
 def _with_link(records):
-    """The history, continued truthfully until the name "a" exists; its last listing; its end."""
+    """Extends the history, legally, so that the name "a" exists. Returns it, its last listing and its end time."""
     listing, end = records[-1], _end(records)
     assert listing["op"] == "list", "each directory is listed after the round"
     made = [] if "a" in listing["seen"] else [_call(listing, end, "symlink", name="a", value="last")]
@@ -174,7 +173,7 @@ def a_lockfile_vanishes(records):
 
 
 @_lie(EVERYTHING, lasting.MANUAL)
-def a_lock_by_hand_vanishes(records):
+def a_manual_claim_vanishes(records):
     yield _changed(records, _last(records, "left"), manual=[], claims=0)
 
 
@@ -197,13 +196,14 @@ def a_backup_has_a_later_change_without_an_earlier_one(records):
 
 
 def falsified(records, lie, model):
-    """The false histories that this lie makes, at most one of each key."""
+    """Returns the false histories that `lie` produces, at most one for each key."""
     if model is EVERYTHING:
         return list(lie(records))
     parts = {}
     for r in records:
         if r["model"] == model and len(r["keys"]) == 1:
             parts.setdefault(r["keys"][0], []).append(r)
-    # Without the claims on several bytes, the history of one byte would be false already.
+    # Skip bytes that were locked as part of a longer range. Their histories are incomplete here, and so would be
+    # rejected even without a lie.
     shared = {key for r in records if len(r["keys"]) > 1 for key in r["keys"]}
     return [false for key, part in parts.items() if key not in shared for false in lie(part)]

@@ -19,17 +19,17 @@ import supervised_test
 
 DISK_MIB = 128
 EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH = 0x8004587D, 2
-# The time in which a cluster without faults must be whole again. Most of it is for a busy machine.
+# A cluster must recover within this time after the faults have ended. Most of it allows for a busy machine.
 SETTLE_S = 150
 
-# No fault excuses these lines of a daemon's log.
+# These messages in a daemon's log always fail the test.
 _CRASH = re.compile(r"Assertion|Sanitizer|runtime error|has died \((?!Killed|cause unknown)|bug in lockfs")
-# Only a damaged disk or a failed join excuses this one.
+# This message is acceptable only after disk damage or a failed join.
 _GAVE_UP = re.compile(r"error: stopping: ")
 
 
 def _daemon_pids(program):
-    """Runs in process 1 of a machine, which also has to collect the orphans there."""
+    """Returns the PIDs that run `program`. This executes in a machine's process 1, so it also reaps orphans."""
     while t.outcome(os.waitpid, -1, os.WNOHANG) not in ("ECHILD", (0, 0)):
         pass
     return [int(name) for name in os.listdir("/proc")
@@ -43,14 +43,14 @@ class Machine:
     def __init__(self, node):
         self.node, self.number = node, node.number
         self.init_lock = threading.RLock()
-        # The daemon has a copy of its own, so that a build does not disturb a long run.
+        # Run a copy of lockfsd, so that a rebuild does not disturb a long run.
         supervised_test.install(node, t.LOCKFSD)
         self.disk, node.data = node.data, node.data + "/data"
         self.image = self.disk + ".img"
         self.device = t.loop_device(self.image, DISK_MIB)
         self.options = ()
         self.is_learner = False
-        # It is joining, or its disk was damaged. It need not start then.
+        # Whether the daemon may refuse to start, because the node is joining or its disk was damaged.
         self.may_refuse = False
         self.log_begins = self.log_checked = 0
         self.complaints = []
@@ -69,8 +69,8 @@ class Machine:
     # ---- programs
 
     def run(self, seconds, *argv):
-        """Returns the exit code and the output. A call that hangs in a stopped daemon cannot be
-        killed, so the program is left behind, and the code is None."""
+        """Runs a program on the machine, and returns its exit code and output. A program that is blocked on a stopped
+        daemon cannot be killed. It is abandoned after the timeout, and the code is None."""
         seconds *= t.SLOW
         with tempfile.TemporaryFile(dir=t.base()) as out:
             child = subprocess.Popen(["nsenter", "-t", str(self.node.init.outer_pid), "-m", "-n", "-p", "-u",
@@ -89,7 +89,7 @@ class Machine:
             raise RuntimeError("%s: %s: %s" % (self, argv, said))
 
     def shell(self, seconds, script):
-        """Runs the script in the root of the mount, and never in the directory below it."""
+        """Runs the script in the root of the mount. Fails if lockfs is not mounted."""
         return self.run(seconds, "sh", "-ec", 'cd "$0"; test -d .lockfs; ' + script, self.node.mount)
 
     def member(self, *words):
@@ -101,7 +101,7 @@ class Machine:
         return [line.split() for line in text.splitlines()] if code == 0 else []
 
     def term_as_leader(self):
-        """None if the machine does not lead."""
+        """Returns the current term if this node is the leader, and otherwise None."""
         status = self.run(10, "cat", self.node.path(".lockfs", "status"))[1]
         return re.search(r"(?m)^role leader$", status) and re.search(r"(?m)^term (\d+)$", status)[1]
 
@@ -111,7 +111,7 @@ class Machine:
     # ---- the daemon
 
     def pids(self):
-        """The supervisor, the worker and a writer of snapshots, by their PIDs on this machine."""
+        """Returns the PIDs of the supervisor, the worker and any snapshot writer, in the machine's PID namespace."""
         with self.init_lock:
             return self.node.init.daemon_pids(self.node.program)
 
@@ -132,14 +132,14 @@ class Machine:
                 self.node.init.spawn(argv, self.node.log_path, {})
 
     def kill(self):
-        """Both processes are stopped first, since each would replace the other."""
+        """Kills the supervisor and the worker. Both are stopped first, since each would restart the other."""
         while self.pids():
             self.signal(signal.SIGSTOP)
             self.signal(signal.SIGKILL)
             time.sleep(0.01)
 
     def stop(self):
-        """Returns whether SIGTERM has ended the daemon."""
+        """Sends SIGTERM, and returns whether the daemon has exited."""
         self.signal(signal.SIGTERM, self.worker())
         return patiently(lambda: not self.pids(), 30)
 
@@ -147,7 +147,7 @@ class Machine:
         return "this node was removed" in self.node.log_since(self.log_begins)
 
     def check_log(self):
-        """Adds to `complaints` what the daemon has said since the last call, and never should."""
+        """Adds to `complaints` the crashes and unexpected fatal errors that were logged since the last call."""
         text = self.node.log_since(self.log_checked)
         text = text[:text.rfind("\n") + 1]
         self.log_checked += len(text)
@@ -171,7 +171,7 @@ class Machine:
         t.put(self.boot_id, self.boot + "\n", t.PLAIN)
 
     def lose_power(self):
-        """What was not synced is gone."""
+        """Simulates a power failure, which loses all data that was not synced."""
         self.signal(signal.SIGSTOP)
         fd = os.open(self.outside(self.disk), os.O_RDONLY)
         fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
@@ -181,13 +181,13 @@ class Machine:
             raise RuntimeError("%s: the disk stays busy" % self)
 
     def get_power(self):
-        """The daemon knows by the new boot id that it cannot trust the files that it never syncs."""
+        """Mounts the disk. A new boot ID tells the daemon not to trust the files that it never syncs."""
         self.new_boot()
         self.must("mount", self.device, self.disk)
 
     def while_frozen(self, *argv):
-        """No signal ends a process that writes to a frozen disk. So a process in a session of its
-        own thaws the disk, also if the test is killed meanwhile."""
+        """Freezes the disk while a command runs. A process that writes to a frozen disk cannot be killed, so the disk
+        must be thawed even if the test dies. The shell that does so therefore has its own session."""
         subprocess.run(["sh", "-c", 'fsfreeze -f . || exit; "$@"; fsfreeze -u .', "-", *map(str, argv)],
                        cwd=self.outside(self.disk), start_new_session=True, check=True)
 
@@ -202,7 +202,7 @@ class Machine:
         os.close(fd)
 
     def free_disk(self):
-        """The removal is synced, or a loss of power would bring the ballast back for good."""
+        """Undoes fill_disk(). Without the sync, a power failure could bring the file back and leave the disk full."""
         os.unlink(self.outside(self.disk + "/ballast"))
         fd = os.open(self.outside(self.disk), os.O_RDONLY)
         os.fsync(fd)
@@ -210,12 +210,12 @@ class Machine:
 
 
 def patiently(condition, timeout_s):
-    """wait_until() for a condition that is costly to test."""
+    """Like t.comes_true(), but polls less often. Use it for conditions that are expensive to test."""
     return t.comes_true(lambda: condition() or time.sleep(0.2), timeout_s)
 
 
 class Fleet:
-    """A cluster of `voters` members, and spare machines from which further members are made."""
+    """A cluster of `voters` members, and `spares` unused machines that can join it later."""
 
     def __init__(self, voters, spares, settings, options):
         self.cluster = c.Cluster(count=voters + spares, always=options)
@@ -229,7 +229,7 @@ class Fleet:
         first.options = (*settings, "--listen", "%s:%d" % (first.node.address(), c.PORT))
         if t.is_old():
             first.must(*t.make_old_argv(first.node.argv(*settings)))
-        # The list is replaced and never changed, since other threads go through it.
+        # Other threads iterate over this list, so replace it instead of modifying it.
         self.members = [first]
         self.settle()
 
@@ -249,7 +249,8 @@ class Fleet:
         return next((m for m in self.machines if m not in self.members and m not in listed), None)
 
     def join(self, leader, machine, *words):
-        """Invites the machine by `lockfs member WORDS`, and starts it. Returns whether it did."""
+        """Gets a join token from `lockfs member WORDS`, and starts the machine with it. Returns False if it gets
+        none."""
         code, join_token = leader.member(*words, "--print-only")
         if code == 0:
             machine.wipe()
@@ -268,7 +269,7 @@ class Fleet:
                 machine.start()
 
     def _repair(self):
-        """One step of what an operator would do. Returns whether nothing is left to do."""
+        """Takes one step to repair the cluster, as an operator would. Returns True if nothing is left to do."""
         self.restart_all()
         self.members = [m for m in self.members if m.pids() or not (m.may_refuse or m.was_removed())]
         all_serve = all(machine.serves() for machine in self.members)
@@ -289,7 +290,7 @@ class Fleet:
         return sum(row[1] == "voter" for row in rows) >= self.voters
 
     def settle(self):
-        """While there are no faults: waits until all members serve, and none comes or goes."""
+        """Waits until all members serve requests and none is joining or leaving. No fault may be active."""
         if not patiently(self._repair, SETTLE_S):
             raise RuntimeError("the cluster does not recover: %r" % {m: m.members() for m in self.members})
 
@@ -299,7 +300,7 @@ class Fleet:
         return [line for machine in self.machines for line in machine.complaints]
 
     def stop(self):
-        """Returns the machines whose daemons SIGTERM has not ended."""
+        """Sends SIGTERM to all daemons, and returns the machines on which they have not exited."""
         for machine in self.members:
             machine.signal(signal.SIGTERM, machine.worker())
         patiently(lambda: not any(machine.pids() for machine in self.members), 60)

@@ -1,7 +1,5 @@
-"""
-What lockfs promises, as sequential models. Each function here takes the records of one key, as
-clients.py writes them, and returns the operations and the first state for search.py.
-"""
+"""Sequential models of file contents, directories and locks. Each model takes the records that clients.py has written
+for one key, and returns the operations and the initial state for search.py."""
 
 import bisect
 import collections
@@ -10,14 +8,14 @@ import functools
 from .search import NEVER, Operation
 
 REFUSALS = ("EAGAIN", "EEXIST")
-# The results that are answers. After any other result the outcome of a call is unknown.
+# The definite results of each operation. After any other result, the call may or may not have taken effect.
 _ANSWERS = {"hold": ("ok", *REFUSALS), "symlink": ("ok", "EEXIST"), "unlink": ("ok", "ENOENT"),
             "rename": ("ok", "ENOENT"), "readlink": ("ok", "ENOENT"), "stat": ("ok", "ENOENT"),
             "take": ("ok", *REFUSALS), "release": ("ok", "ENOENT", "EBUSY", "ENODATA"),
             "begin": ("ok", "EALREADY", "ECANCELED", "ETIME"), "backup": ("ok", "ESTALE")}
 FILE_MODELS = ("contents", "names")
 NAMES = "abc"
-# Within a call that takes so long, a claim may have been granted, lost and asked for again.
+# During a call that takes longer than this, a claim may have been granted, lost and requested again.
 SLOW_CALL_NS = 500 * 10**6
 
 
@@ -41,19 +39,19 @@ def _change(record, step):
 def _write(record, contents):
     if record["op"] == "append":
         return contents + record["value"]
-    # A swap is a write under a lock, under which `old` was read.
+    # A swap reads `old` and writes `value` under one lock, so the contents must not change in between.
     return record["value"] if record.get("old", contents) == contents else None
 
 
 def contents(records):
-    """Each value is written once. So a write without an answer matters only if it was read."""
+    """Models a file. All written values are unique, so a write with an unknown outcome matters only if it was read."""
     reads = [r for r in records if r["op"] == "read" and is_answered(r)]
     everything = "".join({r["seen"] for r in reads})
     longest = max((r["seen"] for r in reads), key=len, default="")
 
     def write(record, before):
         after = _write(record, before)
-        # Appends commute in no state, so an order that contradicts a read is given up at once.
+        # The contents show the order of all appends, so reject an order as soon as it contradicts the longest read.
         if record["op"] == "append" and not (longest.startswith(after) or after.startswith(longest)):
             return None
         return after
@@ -84,7 +82,7 @@ def _change_name(record, links):
 
 
 def _undo(record, links):
-    """Rule C19."""
+    """Removes a link again, as lockfs may do if the call that created it has failed (rule C19)."""
     if record["value"] not in links:
         return None
     return _with(links, **{NAMES[links.index(record["value"])]: ""})
@@ -121,8 +119,8 @@ def places(claims):
 
 
 class Commits:
-    """The grants on all locks. A node's commands are applied in order (rule C6), so a grant shows
-    that everything is over which its node had sent before."""
+    """An index of the grants of all locks. A node's commands are applied in order (rule C6), so a grant proves that
+    none of that node's earlier commands is still in flight."""
 
     def __init__(self, grants):
         self.of_node, self.of_mount = collections.defaultdict(list), collections.defaultdict(list)
@@ -139,7 +137,8 @@ class Commits:
         return self._next(self.of_node[hold["node"]], hold["t2"])
 
     def next_on_mount(self, hold):
-        """The same daemon has answered: a new start would have ended the client's descriptor."""
+        """Returns the time of the client's next grant through the same mount descriptor. The daemon cannot have started
+        afresh in between, since that would have invalidated the descriptor."""
         return self._next(self.of_mount[hold["client"], hold["mount"]], hold["t2"])
 
 
@@ -156,7 +155,7 @@ class Lock:
         if "token" in hold or hold["result"] in REFUSALS:
             is_slow = hold["t1"] - hold["t0"] > SLOW_CALL_NS and not self.steady
             return (hold["t0"], hold["t1"]) if is_slow else None
-        # It lasts at most until a later request has got the whole lock.
+        # Such a claim has ended at the latest when a later request is granted the lock exclusively.
         applied = self.commits.next_on_node(hold)
         return hold["t0"], min((c["t1"] for c in self.claims.values()
                                 if c["t0"] > applied and c["mode"] == "ex" and c["limit"] == 1),
@@ -209,11 +208,12 @@ class Lock:
         return {c["token"] for c in must} <= set(record["seen"]) <= {c["token"] for c in may}
 
     def _judged(self, record):
-        """What can be judged of an answer: the record, a part of it, or None."""
+        """Returns the part of the record that can be checked, or None if any result would be legal."""
         def overlaps(t0, t1):
             return t0 <= record["t1"] and record["t0"] <= t1
         if record["op"] == "hold":
-            # Any one byte of a range may be the reason, and flock queues behind a writer (A2).
+            # Some refusals cannot be checked. A range may conflict on another byte, and a shared flock queues behind a
+            # waiting writer (A2).
             if len(record["keys"]) > 1:
                 return None
             if (record["kind"], record["mode"]) == ("flock", "sh") and any(

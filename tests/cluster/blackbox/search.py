@@ -14,7 +14,7 @@ CONFIGURATIONS_MAX = 500_000
 
 # An operation takes effect between `t0` and `t1`. If `t1` is NEVER, it need not take effect at all.
 # `step(state)` returns the next state, or None if the operation is not legal in this state.
-# An operation that `observes` changes no state. `record` is what a report shows of it.
+# An operation that `observes` changes no state. `record` is printed if the check fails.
 Operation = collections.namedtuple("Operation", "t0 t1 step observes record")
 
 

@@ -29,14 +29,14 @@ class Faults(faults.Faults):
     def __init__(self, fleet, names, seed):
         super().__init__(fleet, names, seed, TTL_S, GROUPS)
         self.troubles, self.round = Troubles(), None
-        self.affected = collections.defaultdict(list)  # by the present fault of each thread
+        self.affected = collections.defaultdict(list)  # for each thread, the effects of its current fault
 
     def allow_simultaneous(self, allowed):
         shared = threading.Lock()
         self.locks = {group: threading.Lock() if allowed else shared for group in GROUPS}
 
     def affect(self, kind, machines):
-        """These machines are in trouble from now until the present fault ends."""
+        """Records that the current fault affects these machines from now until it ends."""
         self.affected[threading.get_ident()] += [(kind, machine, time.time()) for machine in machines]
 
     def inject(self, group, fault, *arguments):
@@ -96,7 +96,7 @@ class Faults(faults.Faults):
             self.troubles.add("ended", machine, since)
 
     def kill_supervisor(self):
-        """The supervisor has the fencer, and jobs that it has paused do not outlive it."""
+        """Kills the supervisor. It contains the fencer, so the jobs that are paused die with it."""
         machine = self.doomed()
         machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.worker()))
 
@@ -136,7 +136,7 @@ class Faults(faults.Faults):
         return chosen
 
     def reboot(self):
-        """A quorum of the voters boots at once."""
+        """Reboots a majority of the voters at the same time."""
         self.power(self.some(len(self.fleet.machines) // 2 + 1))
 
     # ---- disks

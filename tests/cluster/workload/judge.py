@@ -15,7 +15,7 @@ RECOVERY_S = 1.5 * TTL_S
 # After the last job, all locks must become free within this time. A manual lock may take 30 s to expire.
 FREE_S = 60
 
-# What a job may say when it exits with 75. A shell script cannot tell a refusal from an error by itself.
+# The error messages that are allowed with status 75. The scripts cannot tell a busy lock from an error themselves.
 REFUSAL = re.compile(r"^$|cannot overwrite existing file|File exists|held |: free$")
 PID_FILE_REFUSAL = re.compile(r"^$|Device or resource busy|write error: Stale file handle")
 READ_DATA = {"append": 'cat "$LOCK"', "increment": 'cat "$LOCK"',
@@ -33,7 +33,7 @@ def describe(job, at):
 
 class Judge:
     def __init__(self, troubles, probers, counts):
-        """The judge adds what it has excused to `counts`."""
+        """`counts` receives statistics, including the cases that a fault has excused."""
         self.troubles, self.probers, self.counts = troubles, probers, counts
         self.free_by = time.monotonic() + FREE_S
 
@@ -53,9 +53,9 @@ class Judge:
         return host in affected or len(affected) > len(self.probers) // 2
 
     def reason_for_kill(self, lock, job, last_work):
-        """Why the job may have been killed, or None. The reasons are sought in the time around its last work in which
-        its machine got no answer. A slow or hanging disk is none, and neither is an outage of the whole cluster or the
-        reboot of other machines."""
+        """Returns a legitimate reason for killing the job, or None. Only faults during the period in which its machine
+        could not reach a quorum, around the job's last work, are considered. A slow or hanging disk, an outage of the
+        whole cluster and the reboot of other machines do not justify a kill."""
         own = self.probers[job.host].answers
         since = max((began for began, end in own if end < last_work - 0.5), default=job.at["starts"])
         until = min((end for began, end in own if began > last_work + 0.5), default=time.time())
@@ -79,7 +79,7 @@ class Judge:
     # ---- checks
 
     def overlaps(self, record):
-        """A job overlaps if it works after a later one has begun. The order of the lines decides that, not a clock."""
+        """Finds jobs that worked after a later holder had begun. This uses the order of the lines, not timestamps."""
         holder, overlapping, excused = None, set(), set()
         for at, job, verb in record.lines:
             if verb == "begins":
@@ -126,14 +126,15 @@ class Judge:
                 yield "%s exits with %s" % (describe(job, job.at["exits"]), job.text["exits"])
 
     def failed_releases(self, record):
-        """A release needs the node's own daemon, but no quorum."""
+        """Finds releases that failed although the node's daemon was running. A release does not need a quorum."""
         for job in record.holders():
             if "cannot-release" in job.at and not self.has_lost_daemon(job):
                 yield "%s: %s" % (describe(job, job.at["cannot-release"]), job.result()[1])
 
     def stuck_locks(self, record):
-        """As on a disk, a lockfile may stay if its script was killed or could not reach the file system. Its creator
-        is the last holder, or a later job that did not get as far as its work."""
+        """Finds a lock that is still held after the round. As on a disk, a lockfile may remain if its creator was
+        killed or could not reach the file system. That can be the last holder, or a later job that never began to
+        work."""
         machine = record.machines[0]
         probe = 'stat "$LOCK" 2>&1 | grep -q "No such file"' if record.lock.is_lockfile() else 'flock -n "$LOCK" true'
         if record.lock.scripts == "plain_pid_file":  # A refused job may leave a file, which the next one overwrites.
@@ -149,7 +150,7 @@ class Judge:
             yield " ".join(record.shell(machine, 'lockfs status "$LOCK"')[1].split())
 
     def wrong_data(self, record):
-        """A change that has failed may still have taken effect, but only once."""
+        """Checks that each confirmed change was applied exactly once, and each failed change at most once."""
         script, tried = record.lock.scripts, set(record.jobs)
         if script not in READ_DATA:
             return

@@ -2,7 +2,7 @@
 
 import dataclasses
 
-# The defaults of lockfsd: for how long a silent node keeps a lock, a lockfile, and a file that nobody else wants.
+# How long an unreachable node keeps, by default, a lock, a lockfile, and a file lock that nobody else wants.
 TTL_S = 10
 LOCKFILE_S = TTL_S + 15
 AWAY_S = 300
@@ -19,7 +19,7 @@ class Lock:
     uid: int = NOBODY
     callers: int = 1  # on each machine
     rest_s: int = 5  # the longest time between two jobs of a caller
-    long_percent: int = 0  # how many jobs work for most of a minute, and not for a second or two
+    long_percent: int = 0  # the share of jobs that work for most of a minute instead of a second or two
     survives_s: int = TTL_S  # a holder must not be killed unless its node is silent for about this long
 
     def is_lockfile(self):

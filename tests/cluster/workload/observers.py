@@ -32,7 +32,7 @@ class Troubles:
         self.periods = collections.defaultdict(list)
 
     def add(self, kind, machine, since=None):
-        """The trouble has lasted until now."""
+        """Records a period of trouble that began at `since` and ends now."""
         self.periods[kind, str(machine)].append((since or time.time(), time.time()))
 
     def had(self, host, kinds, since, until):
@@ -72,7 +72,7 @@ class Observer(threading.Thread):
 
 
 class Prober(threading.Thread):
-    """Notes when a machine is in touch with a quorum, by a read that needs the leader."""
+    """Records when a machine can reach a quorum, by repeating a read that needs the leader."""
 
     def __init__(self, machine, ended):
         super().__init__(daemon=True)

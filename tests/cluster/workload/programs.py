@@ -1,4 +1,5 @@
-"""The jobs that make their own system calls instead of using a shell. `scripts` starts them, and has the conventions."""
+"""Jobs that make system calls directly instead of using a shell. `scripts` starts them, and describes the
+conventions."""
 
 import fcntl
 import os

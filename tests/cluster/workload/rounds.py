@@ -20,7 +20,7 @@ def install():
 
 
 class Job:
-    """One run of a script. `at` and `text` have the time and the rest of its latest line for each verb."""
+    """One run of a script. For each verb, `at` holds the time of the latest such line, and `text` the rest of it."""
 
     def __init__(self, name, script):
         self.name, self.script, self.host = name, script, name.split("-")[0]
@@ -36,7 +36,7 @@ class Job:
 
 
 class Record:
-    """What the jobs of one lock have appended to a file outside lockfs, in lines of TIME JOB VERB [TEXT]."""
+    """The log of one lock's jobs. It is a file outside lockfs, with lines of the form TIME JOB VERB [TEXT]."""
 
     def __init__(self, lock, path, file):
         self.lock, self.path, self.file = lock, path, file
@@ -68,11 +68,11 @@ class Record:
 
 
 class Round:
-    """Each round has new locks, since a lockfile may rightly be left over from the round before."""
+    """The locks and jobs of one round. The locks are new, since an earlier round may legitimately leave lockfiles."""
 
     def __init__(self, fleet, number):
         self.directory = "%s/round%d" % (t.base(), number)
-        self.bystanders = []  # the machine, the PID and the lock's path of each
+        self.bystanders = []  # (machine, PID, lock path) of each process that must never be fenced
         t.shell('mkdir -m 777 "$ROUND"; mkfifo -m 666 "$ROUND/never"', ROUND=self.directory)
         records = {}
         for lock in LOCKS:
