@@ -58,7 +58,7 @@ def check_comparison(cluster, node, other, signs):
     t.same(p.run(node, 'timeout 3 cat "$F"', F=node.path("text.lock")).returncode, 124,
            "a read of a lockfile without a PID waits for a quorum, and a signal ends it")
     cluster.heal()
-    t.ok(t.comes_true(lambda: not os.path.exists(other.path("text.lock"))),
+    t.ok(t.comes_true(lambda: "text.lock" not in other.ls()),
          "the script compares and removes its lockfile after the cut")
 
 
