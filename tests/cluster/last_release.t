@@ -31,10 +31,7 @@ def build(revision):
     if not revision:
         t.note("an archive has no history, so this tree is upgraded to itself")
         return NEW_TOOL, t.LOCKFSD
-    tree = t.base() + "/release"
-    revisions.unpack(revision, tree)
-    revisions.make(tree, "BUILD=build/release", "CFLAGS=-O0", "QUICK=1", "all")
-    return tree + "/build/release/lockfs", tree + "/build/release/lockfsd"
+    return revisions.build(revision, t.base() + "/release")
 
 
 def lock_bytes(path):
@@ -47,7 +44,7 @@ t.AGENT_CALLS.update(lock_bytes=lock_bytes)
 
 
 def tool(node, program, *arguments):
-    """What the tool prints. It must succeed."""
+    """Runs the tool on a node and returns its output. Raises an error if it fails."""
     code, output = node.shared_agent().code_and_output([program, *arguments])
     if code != 0:
         raise RuntimeError("lockfs %s exits with %d: %s" % (arguments[0], code, output))
@@ -55,7 +52,7 @@ def tool(node, program, *arguments):
 
 
 class Programs:
-    """On one node: a lock of each kind, a waiter, an ordinary file, the record of a job, and scripts at work."""
+    """What a node must keep through the upgrade: a lock of each kind, a waiter, a file, a job's record and running scripts."""
 
     def __init__(self, node, old_tool):
         self.node = node
@@ -103,7 +100,7 @@ class Programs:
 
 
 def holders(node):
-    """Those of the root, since the release lists no others there."""
+    """Returns the holders of the files in the root directory, the only ones that the release lists in /holders."""
     return sorted((row.node, row.pid, row.file) for row in node.rows("holders") if "/" not in row.file)
 
 
@@ -151,8 +148,7 @@ def upgrade(cluster, programs, old_tool):
         tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
                   for each in cluster for program in (old_tool, NEW_TOOL)]
         t.same(tokens, sorted(set(tokens)), after + "both tools get growing tokens on all nodes")
-    latest = re.search(r"FORMAT = (\d+)", t.cat(revisions.REPOSITORY + "/fs/wire/format.h"))[1]
-    t.ok(t.comes_true(lambda: all(node.state()["format"] == latest for node in cluster)),
+    t.ok(t.comes_true(lambda: all(node.state()["format"] == revisions.own_format() for node in cluster)),
          "the cluster changes to the format of this tree without a restart")
     code, _, applied = renew_by_token(cluster, follower)
     t.same((code, all(applied)), (0, True), "all nodes renew a manual lock by its token after the upgrade")
@@ -306,14 +302,14 @@ def refusals(old_daemon):
 
     for first, second, words in ((old_daemon, t.LOCKFSD, "too new"), (t.LOCKFSD, old_daemon, "too old")):
         cluster = c.Cluster(count=2)
-        member, stranger = cluster
+        member, newcomer = cluster
         s.install(member, first)
-        s.install(stranger, second)
+        s.install(newcomer, second)
         cluster.start(member)
-        stranger.spawn("--join", cluster.join_token())
-        t.ok(t.comes_true(lambda: "lockfsd is " + words in stranger.log()), "a node that is %s cannot join" % words)
-        t.ok("by backup and restore" in stranger.log(), "a node that is %s is told how to move" % words)
-        stranger.die()
+        newcomer.spawn("--join", cluster.join_token())
+        t.ok(t.comes_true(lambda: "lockfsd is " + words in newcomer.log()), "a node that is %s cannot join" % words)
+        t.ok("by backup and restore" in newcomer.log(), "a node that is %s is told how to move" % words)
+        newcomer.die()
         member.die()
 
 

@@ -21,6 +21,12 @@ def last_release():
     return commits[0]
 
 
+def own_format():
+    """Returns the newest format that this tree knows, as `.lockfs/status` shows it."""
+    with open(REPOSITORY + "/fs/wire/format.h") as header:
+        return re.search(r"FORMAT = (\d+)", header.read())[1]
+
+
 def can_upgrade_from(revision):
     """Whether this tree accepts the format of that commit. If not, an upgrade requires a backup and a restore."""
     theirs = subprocess.check_output(["git", "-C", REPOSITORY, "show", revision + ":fs/wire/format.h"], text=True)
@@ -46,3 +52,10 @@ def unpack(revision, tree):
     subprocess.run(["tar", "-x", "-C", tree], stdin=archive.stdout, check=True)
     if archive.wait() != 0:
         raise RuntimeError("there is no commit %s" % revision)
+
+
+def build(revision, tree):
+    """Builds that commit in the new directory `tree`, without optimization. Returns the paths of its tool and daemon."""
+    unpack(revision, tree)
+    make(tree, "BUILD=build/release", "CFLAGS=-O0", "QUICK=1", "all")
+    return tree + "/build/release/lockfs", tree + "/build/release/lockfsd"

@@ -16,6 +16,11 @@ def install(node, program):
     """Installs a private copy of `program` as the node's lockfsd. It is renamed into place, as by a package upgrade."""
     node.program = node.data + ".home/lockfsd"
     os.makedirs(os.path.dirname(node.program), exist_ok=True)
+    replace_program(node, program)
+
+
+def replace_program(node, program):
+    """Replaces the copy that install() has made, without disturbing the processes that run it."""
     shutil.copy(program, node.program + ".new")
     os.rename(node.program + ".new", node.program)
 

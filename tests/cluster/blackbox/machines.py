@@ -40,11 +40,11 @@ t.AGENT_CALLS.update(daemon_pids=_daemon_pids)
 
 
 class Machine:
-    def __init__(self, node):
+    def __init__(self, node, program):
         self.node, self.number = node, node.number
         self.init_lock = threading.RLock()
         # Run a copy of lockfsd, so that a rebuild does not disturb a long run.
-        supervised_test.install(node, t.LOCKFSD)
+        supervised_test.install(node, program)
         self.disk, node.data = node.data, node.data + "/data"
         self.image = self.disk + ".img"
         self.device = t.loop_device(self.image, DISK_MIB)
@@ -217,9 +217,9 @@ def patiently(condition, timeout_s):
 class Fleet:
     """A cluster of `voters` members, and `spares` unused machines that can join it later."""
 
-    def __init__(self, voters, spares, settings, options):
+    def __init__(self, voters, spares, settings, options, program=t.LOCKFSD):
         self.cluster = c.Cluster(count=voters + spares, always=options)
-        self.machines = [Machine(node) for node in self.cluster]
+        self.machines = [Machine(node, program) for node in self.cluster]
         self.voters = voters
         t.for_all_users(t.BUILD + "/lockfs")
         t.for_all_users(t.LOCKFSD)

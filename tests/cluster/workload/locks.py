@@ -63,3 +63,6 @@ LOCKS = [
     Lock("cut-locked-{host}.lock", "cut_before_locked_rm"),
     Lock("cut-pid-{host}.lock", "cut_before_pid"),
 ]
+
+# Release 0.11.0 gives these locks to two holders even without a fault, so they are used only after the upgrade.
+UNSAFE_IN_LAST_RELEASE = {"plain.pid", "early-trap", "late-rm", "killed-by-pid", "killed-by-name"}

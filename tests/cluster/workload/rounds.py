@@ -6,17 +6,21 @@ import shutil
 import cluster_test as c
 import lockfs_test as t
 
-from .locks import LOCKS
-
 # A bystander, which has a locked file open without holding the lock.
 READER = 'until [ -e stop ]; do exec 9<"$LOCK"; sleep 3; done'
 
 
-def install():
+def install(tool):
     """Copies the scripts and the tool to where every user can run them."""
     shutil.copytree(os.path.dirname(__file__), t.base() + "/bin")
-    shutil.copy(t.BUILD + "/lockfs", t.base() + "/bin")
+    replace_tool(tool)
+
+
+def replace_tool(tool):
+    """Replaces the tool as a package does, so that running copies are not disturbed."""
+    shutil.copy(tool, t.base() + "/bin/lockfs.new")
     t.shell('chmod -R a+rX "$BASE/bin"', BASE=t.base())
+    os.rename(t.base() + "/bin/lockfs.new", t.base() + "/bin/lockfs")
 
 
 class Job:
@@ -70,12 +74,12 @@ class Record:
 class Round:
     """The locks and jobs of one round. The locks are new, since an earlier round may legitimately leave lockfiles."""
 
-    def __init__(self, fleet, number):
+    def __init__(self, fleet, number, locks):
         self.directory = "%s/round%d" % (t.base(), number)
         self.bystanders = []  # (machine, PID, lock path) of each process that must never be fenced
         t.shell('mkdir -m 777 "$ROUND"; mkfifo -m 666 "$ROUND/never"', ROUND=self.directory)
         records = {}
-        for lock in LOCKS:
+        for lock in locks:
             for machine in fleet.machines:
                 folder, name = os.path.split(lock.path.format(host=machine))
                 if name not in records:
