@@ -92,7 +92,6 @@ def test():
     clock = t.base() + "/clock"
     with open(clock, "w") as file:
         file.write("%d" % (MADE_S + 120 - time.time()))
-    t.unfenced = lambda: []  # no option may override the setting `fence` of the backup
     node = t.Node(environment=dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=clock))
     node.start("--restore", BACKUP, "--others-stopped")
     t.same(lasting_lines(node.cat(".lockfs", "backup")), lasting_lines(t.cat(BACKUP)),

@@ -105,8 +105,7 @@ def refusals(node):
         agent.kill()
     # This delay stays in effect through all later restarts in this file.
     crash(node)
-    t.same(len(delays(path)), 1, "a delay outlasts a second restart")
-    t.same(len(delays(path)), 1, "a second restart does not duplicate a delay")
+    t.same(len(delays(path)), 1, "a delay outlasts a second restart, and is not duplicated")
 
 
 def granted_when_over(node):

@@ -108,7 +108,7 @@ def exclusion(node):
            "two processes hold read locks at once")
     third = t.Agent()
     t.fails("EAGAIN", "a write lock beside read locks", third.lock, third.plain(lock_.file), TRY, WRITE)
-    t.same(t.outcome(third.flock_file, lock_.file, t.SHARED | t.NONBLOCK) is not None, True,
+    t.same(type(t.outcome(third.flock_file, lock_.file, t.SHARED | t.NONBLOCK)), int,
            "a shared flock is granted beside read locks")
     close_all(a, b, third)
     t.same(lock_.holders(), [], "kill -9 releases all fcntl locks")
