@@ -202,9 +202,10 @@ void local__follow_lock(struct requests *requests, const struct node_request *re
         local__handle_in_use(requests, handle))
         return;
     const uint32_t before = handle->inode;
-    const uint32_t name = tree_make_name(&requests->tree, REQUESTER_OF(request),
-                                         tree_at(&requests->tree, before)->parent,
-                                         inode_lock_name(file.lock_number, buffer));
+    /* The handle only exchanges one inode for another, which no quota may refuse. */
+    const uint32_t name =
+        tree_make_name(&requests->tree, REQUESTER_NODE, tree_at(&requests->tree, before)->parent,
+                       inode_lock_name(file.lock_number, buffer));
     if (!name || name == before)
         return;
     tree_pin(&requests->tree, name);
