@@ -362,11 +362,10 @@ void inflight__settle_request(struct requests *requests, struct handle *handle,
 {
     assert(!request || request->handle == handle->number);
     const enum outcome outcome = outcome_of(requests, handle, request, claim, error);
-    /* If the holder is fenced or was promised a lease, record a conversion's new claim as reported
-     * now, although the reply waits for a lease renewal. Otherwise the fence that keeps the holder
-     * paused would end together with the replaced claims. */
-    const bool is_in_doubt = outcome == OUTCOME_WAIT_FOR_LEASE && !handle_is_lost(handle) &&
-                             may_be_withheld(requests, handle);
+    /* Record a conversion's new claim as reported now, although the reply waits for a lease
+     * renewal. The holder still relies on the bytes, so its fence and its notice of a loss must not
+     * end together with the replaced claims. */
+    const bool is_in_doubt = outcome == OUTCOME_WAIT_FOR_LEASE && !handle_is_lost(handle);
     if ((outcome == OUTCOME_NO_CALLER || is_in_doubt) && !error && !claim->already_held)
         keep_converted(requests, handle, claim, replaced);
     switch (outcome) {

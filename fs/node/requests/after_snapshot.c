@@ -155,7 +155,8 @@ static enum replaced_claims end(struct requests *requests, struct handle *handle
 }
 
 /* Drops an owner's reported fcntl claims that overlap a range, have a token of at least `since`,
- * and are no longer in the table. */
+ * and are no longer in the table. Unless the owner has lost a lock, this is left to
+ * end_superseded(). */
 static enum replaced_claims end_ranges(struct requests *requests, uint32_t inode, uint64_t owner,
                                        uint64_t first, uint64_t last, uint64_t since,
                                        enum effect_cause cause)
@@ -164,7 +165,8 @@ static enum replaced_claims end_ranges(struct requests *requests, uint32_t inode
     for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         slot = local__next_fcntl(requests, inode, owner, slot);
-        if (record->token < since || !ranges_overlap(record->start, record->end, first, last))
+        if (record->token < since || !ranges_overlap(record->start, record->end, first, last) ||
+            has_kept(requests, record))
             continue;
         const enum replaced_claims ended =
             end(requests, local__handle(requests, record->handle), CLAIM_FCNTL, record->token,
@@ -173,6 +175,22 @@ static enum replaced_claims end_ranges(struct requests *requests, uint32_t inode
             replaced = ended;
     }
     return replaced;
+}
+
+/* Drops the fcntl claims that their owners have converted or unlocked. A snapshot does not say
+ * which command has ended a claim, and several new claims may have its bytes. Its record must
+ * therefore stay until all requests are settled, to show that the owner relies on those bytes. */
+static void end_superseded(struct requests *requests)
+{
+    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+        struct handle *handle = local__handle_at(requests, slot);
+        if (!local__losses_of(requests, handle).ended)
+            continue;
+        EACH_FCNTL_RECORD (record, requests, handle)
+            if (has_kept(requests, record))
+                end(requests, handle, CLAIM_FCNTL, record->token, record->owner, CAUSE_CONVERTED,
+                    INITIATOR_UNKNOWN);
+    }
 }
 
 static void end_unlinked(struct requests *requests, const struct command *unlink)
@@ -390,6 +408,7 @@ bool requests_reconcile(struct requests *requests)
      * is shutting down. */
     inflight__keep_conversions(requests);
     check_waits(requests);
+    end_superseded(requests);
     check_handles(requests);
     return true;
 }
