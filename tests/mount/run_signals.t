@@ -89,6 +89,8 @@ class Service:
     def after(self, *pids, number=SIGTERM, addressed=("main", "worker")):
         while not send(*pids, number=number):
             self.received(addressed)
+        if pids == (self.keeper,):  # the SIGWINCH could overtake a signal that the keeper has yet to relay
+            t.wait_until(lambda: self.notes("main"))
         return self.received(addressed)
 
     def end(self):
