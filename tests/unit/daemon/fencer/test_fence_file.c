@@ -10,9 +10,12 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/base/inode_numbers.h"
 #include "fs/daemon/fencer/fence_file.h"
+#include "fs/io/os/compat.h"
 #include "fs/io/proc/proc.h"
 #include "tests/lib/tap.h"
 
@@ -233,6 +236,44 @@ static void test_cost(void)
     tap_equal(equal, HELD, "adjacent and scattered changes are read back in their rows");
 }
 
+/* The file with the number `real_ino` shows `shown_ino` instead. See tests/tests.mk. */
+static uint64_t real_ino, shown_ino;
+int __real_sys_statx(int at, const char *path, int flags, unsigned mask, struct sys_statx *status);
+int __wrap_sys_statx(int at, const char *path, int flags, unsigned mask, struct sys_statx *status);
+
+int __wrap_sys_statx(int at, const char *path, int flags, unsigned mask, struct sys_statx *status)
+{
+    const int result = __real_sys_statx(at, path, flags, mask, status);
+
+    if (result == 0 && S_ISREG(status->stx_mode) && status->stx_ino == real_ino)
+        status->stx_ino = shown_ino;
+    return result;
+}
+
+/* A working filesystem has the device number of the dead mount. The fencer would kill a process
+ * that has a file with the inode number of a saved claim open there. */
+static void test_reused_device(void)
+{
+    const int file = memfd_create("unrelated", MFD_CLOEXEC);
+    const uint64_t inode = UINT32_MAX;
+    struct stat status;
+
+    must(fstat(file, &status) == 0);
+    real_ino = status.st_ino;
+    table->device = status.st_dev;
+    fence_table_put(table, ROW, &(struct fence){.id = 55, .kind = FENCE_OPEN_FILE, .inode = inode});
+    shown_ino = inode - 1;
+    save_and_load();
+    tap_equal(loaded_fence(), 55, "a saved claim is kept beside a file with another number");
+    shown_ino = inode;
+    load_from(directory);
+    tap_equal(loaded_fence(), 0, "a saved claim is dropped if a working file has its number");
+    shown_ino = ino_fake(inode, 1);
+    load_from(directory);
+    tap_equal(loaded_fence(), 0, "a saved claim is dropped if that file shows a fake number");
+    close(file);
+}
+
 int main(void)
 {
     char path[] = "/tmp/lockfs-test-XXXXXX";
@@ -247,6 +288,7 @@ int main(void)
     test_failures();
     test_ring();
     test_cost();
+    test_reused_device();
     must(fence_file_remove(directory) == 0 && rmdir(path) == 0);
     return tap_done();
 }

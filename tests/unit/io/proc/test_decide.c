@@ -369,7 +369,10 @@ static uint64_t steps_for(struct fence_open_file (*add_lock)(uint32_t i), uint32
 static void test_growth(struct fence_open_file (*add_lock)(uint32_t i), const char *what)
 {
     const uint64_t small = steps_for(add_lock, 2000);
-    const uint64_t large = steps_for(add_lock, 16000);
+    /* Quadratic work would look linear once the trees have LIMIT_FINDER_MEMBERS members. Only
+     * nested holders may need that many. */
+    const bool is_cheap = small <= 50 * UINT64_C(2000) || add_lock == nested_locks;
+    const uint64_t large = is_cheap ? steps_for(add_lock, 16000) : 0;
 
     tap_ok(small && large && large <= 9 * small, "the work is linear for %s", what);
     tap_note("%d steps for 2,000 locks, and %d for 16,000", (int)small, (int)large);

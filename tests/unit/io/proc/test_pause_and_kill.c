@@ -827,6 +827,18 @@ static void test_old_facts(void)
            "a holder that has become a waiter since the search is not killed");
 }
 
+/* The first round only reads, so the holder can close the file after the verdict. */
+static void test_close_before_stop(void)
+{
+    set_scene(closes_later);
+    trees[0].verdict = FENCE_KILL;
+    run_round();
+    shared->goes_on = true;
+    await(&shared->is_ready['!']);
+    tap_ok(ask(0, FENCE_KILL) == FINDER_KILLED && comes_to('o', 'r') && tree_is('-'),
+           "a holder that has become a waiter just before it was stopped is not killed");
+}
+
 static void lockfile_with_child(void)
 {
     shared->fence.kind = FENCE_LOCKFILE;
@@ -1173,6 +1185,7 @@ int main(void)
     test_known_holders_first();
     test_first_descriptors_first();
     test_old_facts();
+    test_close_before_stop();
     test_deaths_during_search();
     test_replaced_fence();
     test_without_fork();
