@@ -6,6 +6,7 @@ with a bad command line, mount point or data directory.
 """
 
 import os
+import shutil
 import signal
 import subprocess
 
@@ -187,11 +188,21 @@ def background():
     t.same(t.mounts(node.mount), [t.GUARD], "SIGTERM unmounts a daemon in the background")
 
 
+def moved_data():
+    """A copy of a data directory is retired, and may never get to serve on its new machine."""
+    old, new = t.Node().start(), t.Node()
+    old.stop()
+    shutil.copytree(old.data, new.data, dirs_exist_ok=True)
+    t.ok("is a copy" in t.run(new.argv()).stderr, "a daemon refuses to serve from a copy")
+    t.same(t.mounts(new.mount), [t.GUARD], "the mount point of a retired node is guarded")
+
+
 def test():
     command_line()
     guard(t.Node())
     unguarded()
     refusals()
+    moved_data()
     background()
 
 

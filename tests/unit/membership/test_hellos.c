@@ -307,6 +307,39 @@ static void test_containers(void)
     site_close(site);
 }
 
+static void refuse_as_clone(struct machine *machine, int times)
+{
+    for (int i = 0; i < times; i++)
+        membership_refused(machine->run.membership, 2, PEER_REFUSED_CLONE, "still runs");
+}
+
+/* The twin has reached one peer first. The original may have holders, so it must give way last. */
+static void test_refused_original(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *original = site->machines[1];
+    machine_act(original, (struct node_action){.type = NODE_ACTION_READY});
+    refuse_as_clone(original, LIMIT_CLONE_REFUSALS);
+    tap_ok(machine_sends(original, 3, RAFT_MESSAGE_VOTE),
+           "a voter with a session outlasts the refusals that retire its twin");
+    refuse_as_clone(original, LIMIT_CLONE_REFUSALS);
+    tap_ok(membership_starts_over(original->run.membership),
+           "a voter with a session retires after twice as many refusals");
+    site_close(site);
+}
+
+static void test_refused_sole_voter(void)
+{
+    struct site *site = site_open_running(1, 1, 0);
+    struct machine *voter = site->machines[1];
+    machine_start(voter);
+    refuse_as_clone(voter, 1);
+    nodes_pass(site->nodes, LIMIT_SILENT_MS + 3 * NODES_ELECTION_MS);
+    tap_ok(membership_awaits_peers(voter->run.membership),
+           "a sole voter that its spare has refused as a clone does not serve after a timeout");
+    site_close(site);
+}
+
 int main(void)
 {
     test_removal();
@@ -323,5 +356,7 @@ int main(void)
     test_older_release();
     test_after_recovery();
     test_containers();
+    test_refused_original();
+    test_refused_sole_voter();
     return tap_done();
 }

@@ -337,6 +337,19 @@ static void test_limits_of_successors(void)
     }
 }
 
+/* An operator replaces a learner that keeps a successor of its own in reserve. */
+static void test_rival_successor(void)
+{
+    struct lock_table *table = table_with_learner(FORMAT_OWN_SUCCESSORS);
+    invite_successor(table, 3, 2);
+    tap_ok(replace_itself(table, 2, 13) == 0 && join_with(table, 3, 14) == 0,
+           "two successors of one member join");
+    apply(table, (struct command){.type = COMMAND_REPLACE, .member.id = 4});
+    tap_ok(lock_table_member(table, 3)->leaves && !lock_table_member(table, 4)->leaves,
+           "the member's own successor leaves when the operator's takes over");
+    free(table);
+}
+
 int main(void)
 {
     struct lock_table *table = table_new();
@@ -385,5 +398,6 @@ int main(void)
     test_ephemeral();
     test_own_successor();
     test_limits_of_successors();
+    test_rival_successor();
     return tap_done();
 }
