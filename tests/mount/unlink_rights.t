@@ -13,6 +13,7 @@ import lockfs_test as t
 
 NOBODY = 65534
 ROUNDS = 50
+OPENERS_MAX = 32  # LIMIT_LOST_OPENERS
 
 
 def is_held(path):
@@ -76,6 +77,17 @@ def inherited_descriptor(_, path):
     t.ok(not is_held(path), "the descriptor of an earlier claim does not keep the holder from releasing")
 
 
+def similar_descriptors(node, path):
+    holder, other = t.Agent(), t.Agent()
+    holder.acquire(path)
+    os.mkdir(node.path("second"))
+    other.acquire(node.path("second", "lock"))
+    t.fails("EBUSY", "unlink by the holder of the same name in another lock", other.unlink, path)
+    for _ in range(OPENERS_MAX + 1):
+        other.open(path, os.O_RDWR)
+    t.fails("EBUSY", "unlink by a process that has opened the file more often than the daemon compares", other.unlink, path)
+
+
 def same_clock_tick(_, path):
     """Start times in /proc are too coarse to tell whether a child was forked just before or just after a claim."""
     kept = released = 0
@@ -134,7 +146,7 @@ def live_restart(node, path):
 
 def body():
     node = t.Node().start()
-    for part in (other_processes, inherited_descriptor, same_clock_tick, shells, threads, live_restart):
+    for part in (other_processes, inherited_descriptor, similar_descriptors, same_clock_tick, shells, threads, live_restart):
         lock = node.path(part.__name__)
         os.mkdir(lock)
         os.chmod(lock, 0o777)

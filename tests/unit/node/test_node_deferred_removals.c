@@ -403,6 +403,21 @@ static void test_steps_before_pid(enum cut_kind kind)
                   "step %d towards writing a PID outlasts a short cut", i);
 }
 
+/* The kernel looks up both names of `d.lock/pid`. The second lookup must not be taken for part of a
+ * rename, which would wait while the kernel keeps the directory locked. */
+static void test_path_of_pid(void)
+{
+    begin_held("");
+    named(N, NODE_OP_MKDIR, "d.lock");
+    cut(N, 2000);
+    struct node_request lookup = {
+        .op = NODE_OP_LOOKUP, .thread = CREATOR, .inode = tops[N], .name = span_of("d.lock")};
+    tap_equal(ask(N, lookup), 0, "a new lockfile directory is found in a cut");
+    lookup.inode = reply.inode;
+    lookup.name = span_of("pid");
+    tap_equal(ask(N, lookup), -ENOENT, "the same thread's lookup inside it is answered too");
+}
+
 static void set_log_room(uint64_t bytes)
 {
     for (uint32_t at = A; at <= C; at++)
@@ -640,6 +655,7 @@ int main(void)
     test_pid_write(N, CUT_UNNOTICED, LIMIT_LOCKFILE_WAIT_MS + NODES_TTL_MS);
     test_pid_write_too_late(false);
     test_pid_write_too_late(true);
+    test_path_of_pid();
     test_full_disks(N, 0, true);
     test_overtaken(0);
     test_overtaken(NODES_ELECTION_MS / 2);

@@ -4,6 +4,7 @@
  */
 #include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
+#include "fs/state/files/lockfile_holders.h"
 #include "interleavings.h"
 
 enum {
@@ -157,9 +158,13 @@ static void test_who_is_fenced(void)
         const char *setting;
         const char *text;
         bool is_fenced;
-    } cases[] = {{"fence off", "7", false}, {"fence on", "7", true},
-                 {"fence on", "", false},   {"fence on", "8", false},
-                 {"fence all", "", true},   {"fence all", "a\nb\n", false}};
+    } cases[] = {{"fence off", "7", false},
+                 {"fence on", "7", true},
+                 {"fence on", "", false},
+                 {"fence on", "8", false},
+                 {"fence on", "elsewhere 7", false},
+                 {"fence all", "", true},
+                 {"fence all", "a\nb\n", false}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         begin(cases[i].setting);
         make(cases[i].text);
@@ -363,6 +368,18 @@ static void test_removals(void)
     tap_ok(!exists() && !fence()->id, "the expiry of that lockfile kills nobody");
 }
 
+static void test_removal_before_pause(void)
+{
+    begin_with_pid();
+    nodes_cut(nodes, N);
+    const struct nodes_server *server = nodes_at(nodes, N);
+    const uint64_t pause_ms = (uint64_t)server->heard_ms + fence()->lease_ms - fence()->margin_ms;
+    nodes_run(nodes, pause_ms - server->now_ms - NODES_OP_TIMEOUT_MS / 2);
+    tap_ok(!nodes_lookup(nodes, N, directory, "j.lock") && !remove_own() &&
+               server->now_ms < pause_ms,
+           "a holder that begins its removal shortly before its pause is done in time");
+}
+
 /* The write of a PID waits for a quorum, unless that would exceed the kernel's request timeout. */
 static void test_late_pid(bool has_timeout)
 {
@@ -435,6 +452,63 @@ static void test_overtaken_creator(void)
     nodes_let_go_all(nodes);
     settle();
     tap_ok(fence()->id, "the creator takes it back, although its node had not seen that write");
+}
+
+/* `writer`, which is SCRIPT or its child HOLDER, writes the PID of SCRIPT into the open file. */
+static int write_pid_of_script(uint32_t writer)
+{
+    struct lineage lineage = {.number = SCRIPT, .may_signal = true};
+    for (uint32_t pid = writer; pid >= SCRIPT; pid--)
+        lineage.ancestors[lineage.count++].process = (struct process){pid, 10 * (uint64_t)pid, ""};
+    lineage.named = lineage.ancestors[lineage.count - 1];
+    const struct node_request write = {.op = NODE_OP_WRITE,
+                                       .inode = file.inode,
+                                       .handle = file.handle,
+                                       .lineage = &lineage,
+                                       .write.data = span_of("6")};
+    return nodes_wait(nodes, N, nodes_ask(nodes, N, write, writer), TIMEOUT_MS);
+}
+
+static void test_failed_successor(void)
+{
+    struct holder_view holder;
+    begin_with("fence on", 6 * NODES_TTL_MS);
+    nodes_event(nodes, N,
+                &(struct node_event){.type = NODE_EVENT_MOUNTED, .mounted.request_timeout_s = 15});
+    put_pid(false, true);
+    settle();
+    nodes_hold(nodes, A, N, NODES_ALL);
+    tap_ok(fence()->id && write_pid_of_script(SCRIPT) == -ETIMEDOUT,
+           "the write of a PID over that of a fenced holder times out");
+    nodes_let_go_all(nodes);
+    settle();
+    tap_ok(lock_table_get_holder_of(node_table(nodes_at(nodes, N)->node), lockfile, &holder) &&
+               holder.number == SCRIPT && !nodes_fence(nodes, N, SCRIPT)->id,
+           "a failed write takes effect, but the fence does not pass to its caller");
+}
+
+/* As with `cp -r`, one program creates a lockfile directory and fills it. */
+static void test_copied_pid(void)
+{
+    begin("fence on");
+    call_as("any program",
+            (struct node_request){
+                .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
+    create_in(file.inode, "pid");
+    tap_ok(!write_pid_of_script(HOLDER) && !nodes_fence(nodes, N, SCRIPT)->id,
+           "a script is not fenced for a copy of a directory with its PID");
+}
+
+static void test_shorter_pid(void)
+{
+    begin("fence on");
+    open_plainly("j.lock");
+    write_text("4711\n");
+    write_text("7\n");
+    call_as("job", (struct node_request){.op = NODE_OP_SETATTR,
+                                         .inode = file.inode,
+                                         .setattr = {.valid = NODE_SET_SIZE, .size = 2}});
+    tap_ok(fence()->id, "a holder that overwrites a longer PID and truncates afterwards is fenced");
 }
 
 static void test_old_lease(void)
@@ -649,11 +723,15 @@ int main(void)
     }
     test_touch_of_paused_holder();
     test_removals();
+    test_removal_before_pause();
     test_late_pid(false);
     test_late_pid(true);
     test_overtaken_creator();
     test_pid_in_lapsed_session(false);
     test_pid_in_lapsed_session(true);
+    test_failed_successor();
+    test_copied_pid();
+    test_shorter_pid();
     test_old_lease();
     test_many_changes();
     test_break(restart, "a restart");

@@ -183,6 +183,24 @@ static void test_abandoned_create(void)
               "the late caller does not get it too");
 }
 
+/* The daemon runs out of descriptors between the two attempts of a call. */
+static void test_unidentified_caller(void)
+{
+    begin(B);
+    const struct node_request create = {.op = NODE_OP_CREATE,
+                                        .thread = CALLER,
+                                        .inode = directory,
+                                        .name = span_of("a.lock"),
+                                        .mode = 0755,
+                                        .open.exclusive = true,
+                                        .lacks_facts = true};
+    tap_ok(commit(NODE_OP_CREATE, "a.lock") &&
+               await(nodes_ask(nodes, here, create, CALLER)) == -ENOLCK,
+           "a second attempt is refused if its caller cannot be identified");
+    nodes_run(nodes, 100);
+    tap_ok(!exists("a.lock"), "the refused caller leaves no lockfile behind");
+}
+
 static void test_late_unlink(void)
 {
     begin(B);
@@ -440,6 +458,7 @@ int main(void)
     test_not_restarted();
     test_limit();
     test_abandoned_create();
+    test_unidentified_caller();
     test_late_unlink();
     test_failed_in_kernel();
     test_outage(NODE_OP_CREATE, "a.lock");

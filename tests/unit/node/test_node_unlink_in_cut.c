@@ -103,6 +103,43 @@ static void test_long_ttl(void)
     nodes_close(nodes);
 }
 
+/* The unlink ends the flock too, so no fence may remain while it waits for its commit. */
+static void test_claim_with_flock(void)
+{
+    struct nodes_file file;
+    nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on");
+    const struct node_request request = {
+        .op = NODE_OP_UNLINK, .inode = nodes_lock(nodes, N, "l"), .name = span_of("f")};
+    tap_ok(!nodes_claim(nodes, N, "l", "f", HOLDER, &file) &&
+               !nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, HOLDER) &&
+               nodes_fence(nodes, N, HOLDER)->id,
+           "a holder that has also locked its file is fenced");
+    nodes_cut(nodes, N);
+    const uint32_t slot = nodes_ask(nodes, N, request, HOLDER);
+    tap_ok(nodes_answer(nodes, N, slot) == -EINPROGRESS && !nodes_fence(nodes, N, HOLDER)->id,
+           "the fence of a holder ends as soon as it asks for the unlink");
+    nodes_close(nodes);
+}
+
+/* An unlink can wait for a quorum until the name belongs to the next claim. */
+static void test_relation_to_earlier_claim(void)
+{
+    nodes = rows_begin(NODES_TTL_MS);
+    struct node_request request = {.op = NODE_OP_UNLINK,
+                                   .inode = nodes_lock(nodes, N, "l"),
+                                   .name = span_of("f"),
+                                   .unlink.relation = RELATION_HAS_DESCRIPTOR};
+    ask(N, NODE_OP_CREATE, &request.inode, "f", HOLDER);
+    request.unlink.token = node_needs_of(nodes_at(nodes, N)->node, &request).claim.token;
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, request, OTHER), NODES_OP_TIMEOUT_MS), 0,
+              "a process with the descriptor of a claim releases it");
+    ask(N, NODE_OP_CREATE, &request.inode, "f", HOLDER);
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, request, OTHER), NODES_OP_TIMEOUT_MS),
+              -EBUSY, "the same request does not release the next claim");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     static const uint32_t servers[] = {A, B, N};
@@ -115,5 +152,7 @@ int main(void)
     test_contender(false);
     test_contender(true);
     test_long_ttl();
+    test_claim_with_flock();
+    test_relation_to_earlier_claim();
     return tap_done();
 }

@@ -227,6 +227,10 @@ static void test_trials(void)
            "root's run beside a user's job begins as a trial");
     tap_ok(!lock_table_job_is_trial(root.fixture->table, roots, at(TUE, 4)),
            "a run that hangs is no trial");
+    finish(1);
+    roots = lock_table_job_namesake(root.fixture->table, the_job());
+    tap_ok(!lock_table_job_is_trial(root.fixture->table, roots, root.now_ms / 1000),
+           "a failed run is no trial, even before its deadline");
 }
 
 int main(void)

@@ -294,6 +294,24 @@ static void test_old_format(void)
            "in the old format, a file with any labelled PID is a lockfile");
 }
 
+/* A creation times out, and its node undoes it only after another node has taken the file. */
+static void test_late_undo(void)
+{
+    begin();
+    root.holder = (struct holder_verdict){.number = 0};
+    root_create("job.pid");
+    const struct command undo = {
+        .type = COMMAND_FILE_UNDO,
+        .undo = {root.fixture->incarnations[1], table_fixture_seq(root.fixture, 1)}};
+    root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
+    be(2, 8);
+    tap_equal(put("job.pid", "8\n"), 0, "another node takes a lockfile that has stayed empty");
+    root_truncate(root_find("job.pid"), 0); /* the holder is about to write its PID again */
+    be(1, 7);
+    root_submit(undo);
+    tap_ok(root_find("job.pid") > 0, "a late undo of its creation leaves it to its new holder");
+}
+
 int main(void)
 {
     test_parser();
@@ -301,6 +319,7 @@ int main(void)
     test_life(put, "files/lock");
     test_life(put_by_rename, "LCK..modem");
     test_races();
+    test_late_undo();
     test_exceptions();
     test_exclusive();
     test_prepared_file();
