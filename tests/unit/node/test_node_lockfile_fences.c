@@ -523,6 +523,35 @@ static void test_old_lease(void)
     tap_ok(fence()->id && verdict() == FENCE_RUN, "the fence comes with the next renewal");
 }
 
+/* A holder whose fence still waits for a renewal gives up a second write of its PID. It has the
+ * lockfile all the same. */
+static void test_failed_rewrite(void)
+{
+    begin_with("fence on", 60 * NODES_TTL_MS);
+    lower_ttl();
+    nodes_run(nodes, 2 * (uint64_t)LIFETIME_MS);
+    nodes_hold(nodes, A, N, NODES_RENEWED);
+    create_in(directory, "j.lock");
+    write_text("7\n");
+    const struct relative holder = {.process = {.pid = HOLDER, .start = 10 * (uint64_t)HOLDER}};
+    const struct lineage lineage = {
+        .ancestors = {holder}, .count = 1, .named = holder, .number = HOLDER, .may_signal = true};
+    const struct node_request write = {.op = NODE_OP_WRITE,
+                                       .inode = file.inode,
+                                       .handle = file.handle,
+                                       .lineage = &lineage,
+                                       .write.data = span_of("7\n")};
+    nodes_hold(nodes, A, N, NODES_ALL);
+    const uint32_t slot = nodes_ask(nodes, N, write, HOLDER);
+    nodes_run(nodes, 3 * LIMIT_FENCE_RENEWAL_MS / 4);
+    nodes_interrupt(nodes, N, slot);
+    tap_ok(!fence()->id && nodes_answer(nodes, N, slot) == -EINTR,
+           "a holder without a fence is interrupted while it writes its PID again");
+    nodes_let_go_all(nodes);
+    settle();
+    tap_ok(fence()->id, "the interrupted holder is fenced after the renewal");
+}
+
 static void test_many_changes(void)
 {
     begin("fence all");
@@ -730,6 +759,7 @@ int main(void)
     test_pid_in_lapsed_session(false);
     test_pid_in_lapsed_session(true);
     test_failed_successor();
+    test_failed_rewrite();
     test_copied_pid();
     test_shorter_pid();
     test_old_lease();
