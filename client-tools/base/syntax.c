@@ -126,6 +126,8 @@ int syntax_print_help(const struct syntax *syntax)
 {
     fputs(syntax->usage, stdout);
     print_rows(syntax->actions, false);
+    if (syntax->settings != NULL)
+        fputs("\nSettings of a directory:", stdout);
     print_rows(syntax->settings, false);
     if (syntax->cluster_settings != NULL)
         fputs("\nSettings of the cluster:", stdout);

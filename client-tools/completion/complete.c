@@ -43,8 +43,15 @@ static void offer_rows(struct completion *completion, const struct option_row *r
     for (int i = 0; rows != NULL && i < option_count(rows); i++) {
         if (rows[i].name == NULL || rows[i].help == NULL)
             continue;
-        snprintf(word, sizeof word, "%s%s", dashes, rows[i].name);
-        offer(completion, word, strlen(word), rows[i].help);
+        /* A setting and its value are one word, such as "fence=off". */
+        const char *value =
+            strchr(rows[i].name, '=') != NULL && rows[i].choices != NULL ? rows[i].choices : "";
+        do {
+            snprintf(word, sizeof word, "%s%s%.*s", dashes, rows[i].name,
+                     (int)strspn(value, NAME_CHARACTERS), value);
+            offer(completion, word, strlen(word), rows[i].help);
+            value += strcspn(value, "|");
+        } while (*value++ == '|');
     }
 }
 

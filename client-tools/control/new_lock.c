@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/base/hash.h"
+
 /* The mode for --group. The set-group-ID bit tells lockfsd that the group's members also share the
  * record of the job that runs under this lock (rule C25). */
 enum { MODE_OF_GROUP = 03775 };
@@ -22,9 +24,9 @@ static int set_all(const struct new_lock *options, gid_t group, struct failure *
                     "%s: a directory inside %s is always an ordinary one, without settings of its "
                     "own. Make it with mkdir, or choose a path in the top directory of the mount",
                     options->lock, lock_path.directory);
-    for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
+    for (size_t i = 0; code == 0 && i < SETTINGS_COUNT; i++) {
         if (options->settings[i] != NULL)
-            code = setting_write(&lock_path, settings_names[i], options->settings[i], true,
+            code = setting_write(&lock_path, lock_settings[i].name, options->settings[i], true,
                                  ret_failure);
     }
     if (code == 0 && options->has_mode && chmod(lock_path.directory, options->mode) != 0)
@@ -116,18 +118,14 @@ struct lock_summary lock_summarize(const char *path)
     struct failure failure;
     struct lock_path lock_path;
     struct stat status;
-    char values[SETTINGS_COUNT][32];
+    char values[SETTINGS_COUNT][64] = {""};
 
-    if (lock_path_find(path, &lock_path, &failure) != 0)
-        return summary;
-    for (size_t i = 0; i < SETTINGS_COUNT; i++)
-        if (setting_read(&lock_path, settings_names[i], values[i], sizeof values[i]) != 0)
-            return summary;
-    if (lstat(path, &status) == 0)
-        snprintf(summary.text, sizeof summary.text, "%llu %o %u %u %lld.%ld %s %s %s %s",
+    if (lock_path_find(path, &lock_path, &failure) == 0 && settings_read(&lock_path, values) == 0 &&
+        lstat(path, &status) == 0)
+        snprintf(summary.text, sizeof summary.text, "%llu %o %u %u %lld.%ld %llx",
                  (unsigned long long)status.st_ino, status.st_mode, status.st_uid, status.st_gid,
-                 (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec, values[0],
-                 values[1], values[2], values[3]);
+                 (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec,
+                 (unsigned long long)hash_bytes(0, values, sizeof values));
     return summary;
 }
 

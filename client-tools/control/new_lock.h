@@ -9,7 +9,7 @@
 
 struct new_lock {
     const char *lock;
-    const char *settings[SETTINGS_KNOWN]; /* ordered like settings_names; NULL keeps the default */
+    const char *settings[SETTINGS_COUNT]; /* NULL keeps the default */
     /* The name or GID of a group that shares the lock, or NULL. Cannot be combined with `mode`. */
     const char *group;
     mode_t mode;

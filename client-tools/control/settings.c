@@ -6,23 +6,16 @@
 #include <string.h>
 #include <unistd.h>
 
-const char *const settings_names[SETTINGS_KNOWN] = {"limit", "ttl", "release", "delay", "fence"};
+#define LOCK_ROW(id, member, since, wire, control, name, value, help, valid, ...) {name, valid},
+#define CLUSTER_ROW(id, member, since, wire, name, value, help, valid, ...)       {name, valid},
+const struct setting_text lock_settings[] = {LOCK_SETTINGS(LOCK_ROW, LOCK_ROW){0}};
+const struct setting_text cluster_settings[] = {CLUSTER_SETTINGS(CLUSTER_ROW, CLUSTER_ROW){0}};
 
-/* The values that the daemon accepts, for error messages. */
-static const char *const values[SETTINGS_KNOWN] = {
-    "1 to 1048576, or unlimited",
-    "5s to 1h",
-    "close or never, and only while it is empty; the top directory and 'files' cannot be changed",
-    "0 to 1d",
-    "off, or on to follow the cluster's setting",
-};
-
-int setting_index(const char *name)
+const char *setting_valid_values(const struct setting_text *table, const char *name)
 {
-    for (int i = 0; i < SETTINGS_KNOWN; i++)
-        if (strcmp(name, settings_names[i]) == 0)
-            return i;
-    return -1;
+    while (table->name != NULL && strcmp(name, table->name) != 0)
+        table++;
+    return table->valid;
 }
 
 static bool path_of(const struct lock_path *lock_path, const char *name, char *ret_path,
@@ -50,7 +43,7 @@ int setting_write(const struct lock_path *lock_path, const char *name, const cha
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
     if (error == -EINVAL)
         return fail(ret_failure, EXIT_USAGE, "%s=%s: not accepted for %s; valid values are %s%s",
-                    name, value, lock_path->directory, values[setting_index(name)],
+                    name, value, lock_path->directory, setting_valid_values(lock_settings, name),
                     strcmp(name, "limit") == 0 && !is_new
                         ? ". The limit cannot drop below the number of holders, or change to or "
                           "from unlimited while the lock is in use"
@@ -81,6 +74,21 @@ int setting_read(const struct lock_path *lock_path, const char *name, char *buff
     if (length < 0)
         return (int)length;
     buffer[strcspn(buffer, "\n")] = '\0';
+    return 0;
+}
+
+int settings_read(const struct lock_path *lock_path, char ret_values[SETTINGS_COUNT][64])
+{
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+        ret_values[i][0] = '\0';
+        if (i == SETTING_FENCE)
+            continue;
+        int error =
+            setting_read(lock_path, lock_settings[i].name, ret_values[i], sizeof *ret_values);
+        /* Every release has the settings up to `fence`. */
+        if (error != 0 && (error != -ENOENT || i < SETTING_FENCE))
+            return error;
+    }
     return 0;
 }
 

@@ -24,22 +24,18 @@ static bool take_mode(const char *option, const char *value, void *target)
     return true;
 }
 
+/* --help omits --release, because `--release never` is the older spelling of --files. */
+#define OPTION(id, member, since, wire, control, name, value, help, ...)                           \
+    {name, 0, value, SETTING_##id == SETTING_RELEASE ? NULL : (help),                              \
+     SETS_STRING(struct options, lock.settings[SETTING_##id])},
+
 static const struct option_row option_rows[] = {
     {"files", 0, NULL, "create a directory of ordinary files instead of a lock",
      SETS_FLAG(struct options, files)},
-    {"limit", 0, "N|unlimited", "the number of holders allowed at once (default 1)",
-     SETS_STRING(struct options, lock.settings[0])},
-    {"ttl", 0, "TIME", "the length of a holder's lease",
-     SETS_STRING(struct options, lock.settings[1])},
-    {"delay", 0, "TIME", "how long the lock stays unavailable after a holder is lost",
-     SETS_STRING(struct options, lock.settings[3])},
-    {"fence", 0, "off|on", "with off, holders are never paused or killed",
-     SETS_STRING(struct options, lock.settings[4])},
+    LOCK_SETTINGS(OPTION, OPTION) /* --limit, --ttl and so on */
     {"mode", 0, "MODE", "permissions in octal; the umask is ignored", .take = take_mode},
     {"group", 0, "GROUP", "share the lock and its job with a group (needs root)",
      SETS_STRING(struct options, lock.group)},
-    /* `--release never` is the older spelling of --files. */
-    {"release", 0, "MODE", SETS_STRING(struct options, lock.settings[2])},
     {0},
 };
 
@@ -66,11 +62,12 @@ int create_main(int argc, char *argv[])
 
     if (code >= 0)
         return code;
-    if (options.files && (lock->settings[0] != NULL || lock->settings[2] != NULL))
+    if (options.files &&
+        (lock->settings[SETTING_LIMIT] != NULL || lock->settings[SETTING_RELEASE] != NULL))
         return refuse_usage(argv[0], "--files cannot be combined with --limit or --release");
     if (options.files)
-        lock->settings[2] = "never";
-    if (lock->group != NULL && (lock->settings[2] != NULL || lock->has_mode))
+        lock->settings[SETTING_RELEASE] = "never";
+    if (lock->group != NULL && (lock->settings[SETTING_RELEASE] != NULL || lock->has_mode))
         return refuse_usage(argv[0],
                             "--group cannot be combined with --files, --release or --mode");
     lock->lock = argv[optind];

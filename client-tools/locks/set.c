@@ -9,7 +9,6 @@
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
-#include "fs/base/cluster_settings.h"
 
 struct options {
     /* A missing LOCK does not select the cluster. Otherwise `lockfs set $LOCK fence=off` would turn
@@ -30,22 +29,12 @@ static const struct option_row option_rows[] = {
     {0},
 };
 
-static const struct option_row setting_rows[] = {
-    {"limit=", 0, "N", .help = "the number of holders allowed at once (1: a mutex)",
-     .heading = "Settings of a directory:"},
-    {"limit=unlimited", .help = "each file in the directory is a separate lock"},
-    {"ttl=", 0, "TIME", .help = "the length of the lease, for future holders"},
-    {"release=close", .help = "creating a file takes the lock; closing releases it"},
-    {"release=never", .help = "make it a directory of ordinary files"},
-    {"delay=", 0, "TIME", .help = "how long it stays unavailable after a holder is lost"},
-    {"fence=off", .help = "future holders are never paused or killed"},
-    {"fence=on", .help = "future holders are fenced as the cluster's setting says"},
-    {0},
-};
-
-#define HELP_ROW(name, value, meaning, valid) {#name "=", 0, value, .help = meaning ": " valid},
-static const struct option_row cluster_rows[] = {CLUSTER_SETTINGS(HELP_ROW){0}};
-#undef HELP_ROW
+#define LOCK_ROW(id, member, since, wire, control, name, value, meaning, ...)                      \
+    {name "=", 0, value, .help = (meaning), .choices = (value)},
+#define CLUSTER_ROW(id, member, since, wire, name, value, meaning, valid, ...)                     \
+    {name "=", 0, value, .help = meaning ": " valid, .choices = (value)},
+static const struct option_row setting_rows[] = {LOCK_SETTINGS(LOCK_ROW, LOCK_ROW){0}};
+static const struct option_row cluster_rows[] = {CLUSTER_SETTINGS(CLUSTER_ROW, CLUSTER_ROW){0}};
 
 const struct syntax set_syntax = {
     .usage = "Usage: lockfs set LOCK NAME=VALUE...\n"
@@ -64,17 +53,6 @@ const struct syntax set_syntax = {
     .cluster_settings = cluster_rows,
 };
 
-/* Describes the values that a setting of the cluster accepts. Returns NULL for an unknown name. */
-static const char *valid_values(const char *setting)
-{
-#define RETURN_IF_NAMED(name, value, meaning, valid)                                               \
-    if (strcmp(setting, #name) == 0)                                                               \
-        return valid;
-    CLUSTER_SETTINGS(RETURN_IF_NAMED)
-#undef RETURN_IF_NAMED
-    return NULL;
-}
-
 /* Checks the name in each NAME=VALUE of a NULL-terminated list, and cuts the string after the name.
  * Returns 0 or an exit code. */
 static int split_settings(const char *command, char **settings, bool for_cluster)
@@ -84,7 +62,7 @@ static int split_settings(const char *command, char **settings, bool for_cluster
         if (equals == NULL || (equals[1] == '\0' && !for_cluster))
             return refuse_usage(command, "'%s' is not of the form NAME=VALUE", name);
         *equals = '\0';
-        if (for_cluster ? valid_values(name) == NULL : setting_index(name) < 0)
+        if (setting_valid_values(for_cluster ? cluster_settings : lock_settings, name) == NULL)
             return refuse_usage(command, "%s has no setting '%s' that can be changed",
                                 for_cluster ? "the cluster" : "a directory", name);
     }
@@ -160,7 +138,7 @@ static int set_cluster(const char *mount, char **names)
             return print_errno(mount, ENOTTY);
         if (error == EINVAL)
             return print_fatal(EXIT_USAGE, "%s=%.80s: not accepted; valid values are %s", name,
-                               value_of(name), valid_values(name));
+                               value_of(name), setting_valid_values(cluster_settings, name));
         if (error != 0)
             return print_fatal(exit_code_of(error), "%s=%.80s: %s", name, value_of(name),
                                explain_refusal(error));

@@ -79,7 +79,7 @@ static int show_node(const char *path, char *text, const struct summary *summary
 
 struct lock {
     char path[PATH_MAX];
-    /* The lock's settings as text, in the order of `settings_names`. Empty strings are not shown.
+    /* The lock's settings as text, in the order of `lock_settings`. Empty strings are not shown.
      * For a file that is a lock of its own, the limit and `last` are left empty, because they
      * describe its whole directory. */
     char settings[SETTINGS_COUNT][64];
@@ -102,11 +102,10 @@ static int read_lock(const struct lock_path *lock_path, struct lock *lock,
         strcpy(lock->path, lock_path->directory);
     else if (!lock_path_join(lock_path, lock_path->file, lock->path, sizeof lock->path))
         error = -ENAMETOOLONG;
-    for (size_t i = 0; i < SETTINGS_COUNT && error == 0; i++)
-        error =
-            setting_read(lock_path, settings_names[i], lock->settings[i], sizeof lock->settings[i]);
+    if (error == 0)
+        error = settings_read(lock_path, lock->settings);
     if (is_own_lock)
-        lock->settings[0][0] = '\0';
+        lock->settings[SETTING_LIMIT][0] = '\0';
     if (error == 0 && !is_own_lock && lock_path_join(lock_path, "last", path, sizeof path)) {
         ssize_t length = read_file(path, lock->last, sizeof lock->last);
         lock->last[strcspn(lock->last, "\n")] = '\0';
@@ -123,7 +122,7 @@ static int read_lock(const struct lock_path *lock_path, struct lock *lock,
      * it. With shared claims, the last one's token is shown. */
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
-        bool single = lock_path->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
+        bool single = lock_path->file[0] != '\0' || strcmp(lock->settings[SETTING_LIMIT], "1") == 0;
         if (single && row->token != 0)
             snprintf(lock->token, sizeof lock->token, "%s", row->columns[COLUMN_TOKEN]);
     }
@@ -206,7 +205,7 @@ static void print_lock(const struct lock *lock)
         printf("%-8s %s\n", "note", lock->advice);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
         if (lock->settings[i][0] != '\0')
-            printf("%-8s %s\n", settings_names[i], lock->settings[i]);
+            printf("%-8s %s\n", lock_settings[i].name, lock->settings[i]);
     if (lock->last[0] != '\0')
         printf("%-8s %s\n", "last", lock->last);
     printf("%-8s %s\n", "token", lock->token[0] != '\0' ? lock->token : "-");
@@ -223,7 +222,7 @@ static void print_lock_json(const struct lock *lock)
     presence_print_json(&json, &lock->presence);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
         if (lock->settings[i][0] != '\0')
-            json_number_or_string(&json, settings_names[i], lock->settings[i]);
+            json_number_or_string(&json, lock_settings[i].name, lock->settings[i]);
     if (lock->last[0] != '\0')
         json_number_or_string(&json, "last", lock->last);
     if (lock->token[0] != '\0')

@@ -137,7 +137,7 @@ static int find_or_create(struct watch *watch, const struct keeper_request *requ
         snprintf(limit, sizeof limit, "%llu", (unsigned long long)request->slots);
         /* A new lock already has the limit 1. Setting that again would cost a commit. */
         const struct new_lock lock = {.lock = request->path,
-                                      .settings = {request->slots > 1 ? limit : NULL}};
+                                      .settings[SETTING_LIMIT] = request->slots > 1 ? limit : NULL};
         code = lock_create(&lock, ret_failure);
         if (code != 0 && code != EXIT_NOT_ACQUIRED)
             return code;

@@ -1,15 +1,28 @@
 /* Looks up the names of control files, which cannot be used for locks or lockfiles. */
 #include "reserved_names.h"
 
+#include <assert.h>
 #include <errno.h>
 
 #include "text.h"
 
-#define ROW(id, name, mode, ...) [CONTROL_##id] = {{name, sizeof(name) - 1}, mode},
+#define SETTING_ROW(id, member, since, wire, number, name, ...) ROW(id, number, "." name, 0644, 0)
+
+#define ROW(id, number, name, mode, ...) [CONTROL_##id] = {{name, sizeof(name) - 1}, mode},
 static const struct {
     struct span name;
     uint32_t mode;
-} controls[CONTROL_COUNT] = {CONTROL_FILES(ROW)};
+} controls[CONTROL_COUNT] = {CONTROL_FILES(ROW) LOCK_SETTINGS(SETTING_ROW, SETTING_ROW)};
+
+#define OR_BIT(id, ...) | UINT64_C(1) << CONTROL_##id
+static_assert((1 CONTROL_FILES(OR_BIT) LOCK_SETTINGS(OR_BIT, OR_BIT)) ==
+                  (UINT64_C(1) << CONTROL_COUNT) - 1,
+              "each control file has a number of its own");
+
+bool names_is_setting(enum control control)
+{
+    return control < CONTROL_COUNT && (0 LOCK_SETTINGS(OR_BIT, OR_BIT)) >> control & 1;
+}
 
 static bool is_in(enum names_place place, enum control control)
 {
@@ -47,8 +60,7 @@ uint32_t names_mode_of_control(enum control control)
 
 bool names_shows_claims(enum control control)
 {
-    return control != CONTROL_NONE && control != CONTROL_LIMIT && control != CONTROL_TTL &&
-           control != CONTROL_RELEASE && control != CONTROL_DELAY && control != CONTROL_FENCE;
+    return control != CONTROL_NONE && !names_is_setting(control);
 }
 
 bool names_listed(enum names_place place, bool numbered, enum control control)

@@ -8,13 +8,15 @@
 #include <stdbool.h>
 
 #include "limits.h"
+#include "setting_lists.h"
 #include "span.h"
 
 /*
- * The table of control files. Each row has an enumerator, a name, a mode, and the functions that
- * serve the file (struct control_file in fs/node/control/control_files.c). FENCE and the rows
- * before LOCKFS exist in every lock directory, and the others in `.lockfs`. Add new rows at the
- * end, because inode numbers and the checkpoint contain row numbers.
+ * The table of control files, apart from the settings of a lock (LOCK_SETTINGS). Each row has an
+ * enumerator, its number, a name, a mode, and the functions that serve the file (struct
+ * control_file in fs/node/control/control_files.c). The settings and the rows before LOCKFS exist
+ * in every lock directory, and the others in `.lockfs`. A new file gets the next number that
+ * neither list uses. Never change a number, because inode numbers and the checkpoint contain it.
  *
  * The root is an exception: its `holders` is a symbolic link (HOLDERS_LINK) to ALL_HOLDERS, and its
  * own HOLDERS is in `.lockfs`. It is a link because programs that copy, search or clean a tree do
@@ -26,38 +28,43 @@
  */
 /* clang-format off */
 #define CONTROL_FILES(X) \
-    X(TOKEN, "token", 0666, .next_line = control__next_of_token, .write = control__check_token) \
-    X(LAST, "last", 0444, .show = show_last) \
-    X(HOLDERS, "holders", 0444, .next_line = control__next_holder) \
-    X(WAITERS, "waiters", 0444, .next_line = control__next_waiter) \
-    X(LIMIT, ".limit", 0644, .show = show_limit, .write = control__write_setting) \
-    X(TTL, ".ttl", 0644, .show = show_ttl, .write = control__write_setting) \
-    X(RELEASE, ".release", 0644, .show = show_release, .write = control__write_setting) \
-    X(DELAY, ".delay", 0644, .show = show_delay, .write = control__write_setting) \
-    X(LOCKFS, ".lockfs", 0555, .show = NULL) \
-    X(STATUS, "status", 0444, .show = control__show_status) \
-    X(LOCKS, "locks", 0666, .show = control__show_index, .next_line = control__next_of_locks, \
+    X(TOKEN, 1, "token", 0666, .next_line = control__next_of_token, .write = control__check_token) \
+    X(LAST, 2, "last", 0444, .show = show_last) \
+    X(HOLDERS, 3, "holders", 0444, .next_line = control__next_holder) \
+    X(WAITERS, 4, "waiters", 0444, .next_line = control__next_waiter) \
+    X(LOCKFS, 9, ".lockfs", 0555, .show = NULL) \
+    X(STATUS, 10, "status", 0444, .show = control__show_status) \
+    X(LOCKS, 11, "locks", 0666, .show = control__show_index, .next_line = control__next_of_locks, \
       .write = write_start) \
-    X(EVENTS, "events", 0400, .read = control__read_events) \
-    X(METRICS, "metrics", 0444, .next_line = control__next_metric) \
-    X(SETTINGS, "settings", 0644, .show = control__show_settings, .write = control__write_settings) \
-    X(MEMBERS, "members", 0644, .next_line = control__next_member, .write = control__write_members) \
-    X(BACKUP, "backup", 0400, .next_line = next_of_backup, .read = control__read_backup) \
-    X(USERS, "users", 0444, .next_line = next_user) \
-    X(JOBS, "jobs", 0666, .show = control__show_stale, .next_line = control__next_of_jobs, \
+    X(EVENTS, 12, "events", 0400, .read = control__read_events) \
+    X(METRICS, 13, "metrics", 0444, .next_line = control__next_metric) \
+    X(SETTINGS, 14, "settings", 0644, .show = control__show_settings, \
+      .write = control__write_settings) \
+    X(MEMBERS, 15, "members", 0644, .next_line = control__next_member, \
+      .write = control__write_members) \
+    X(BACKUP, 16, "backup", 0400, .next_line = next_of_backup, .read = control__read_backup) \
+    X(USERS, 17, "users", 0444, .next_line = next_user) \
+    X(JOBS, 18, "jobs", 0666, .show = control__show_stale, .next_line = control__next_of_jobs, \
       .write = control__write_jobs) \
-    X(HISTORY, "history", 0666, .show = control__show_history_head, \
+    X(HISTORY, 19, "history", 0666, .show = control__show_history_head, \
       .next_line = control__next_of_history, .write = write_start) \
-    X(FENCE, ".fence", 0644, .show = show_fence, .write = control__write_fence) \
-    X(ALL_HOLDERS, "all-holders", 0444, .next_line = control__next_of_all_holders) \
-    X(HOLDERS_LINK, "holders", 0777, .show = NULL)
-/* clang-format on */
+    X(ALL_HOLDERS, 21, "all-holders", 0444, .next_line = control__next_of_all_holders) \
+    X(HOLDERS_LINK, 22, "holders", 0777, .show = NULL)
 
-#define CONTROL_ENUMERATOR(id, ...) CONTROL_##id,
+#define CONTROL_ENUMERATOR(id, number, ...) CONTROL_##id = (number),
+#define CONTROL_OF_SETTING(id, member, since, wire, number, ...) CONTROL_##id = (number),
+#define CONTROL_PLUS_ONE(...) +1 /* NOLINT(bugprone-macro-parentheses): a term of a sum */
 enum control {
     CONTROL_NONE = 0, /* not a control file */
-    CONTROL_FILES(CONTROL_ENUMERATOR) CONTROL_COUNT,
+    CONTROL_FILES(CONTROL_ENUMERATOR)
+    LOCK_SETTINGS(CONTROL_OF_SETTING, CONTROL_OF_SETTING)
+    CONTROL_COUNT =
+        1 CONTROL_FILES(CONTROL_PLUS_ONE) LOCK_SETTINGS(CONTROL_PLUS_ONE, CONTROL_PLUS_ONE),
 };
+/* clang-format on */
+
+/* Whether `control` shows and changes a setting of a lock. */
+bool names_is_setting(enum control control);
 
 #define NAMES_HOLDERS_TARGET ".lockfs/all-holders"
 
@@ -65,7 +72,7 @@ enum control {
  * file. */
 static inline bool names_is_of_lockfs(enum control control)
 {
-    return control >= CONTROL_LOCKFS && control != CONTROL_FENCE;
+    return control >= CONTROL_LOCKFS && !names_is_setting(control);
 }
 
 /* Whether `control` is a file that can be opened under the name `holders`. Some ioctls work on

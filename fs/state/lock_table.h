@@ -226,17 +226,14 @@ typedef void name_sink(void *context, enum name_change change, uint64_t id);
  * reports off. */
 void lock_table_report_names(struct lock_table *table, name_sink *sink, void *context);
 
-/* The name of a release mode, as `.release` shows it. */
-const char *lock_table_release_name(enum release_mode release);
-
 /* The settings of the cluster. They start as those of its first leader; some, such as the TTL and
  * `away`, can be changed later. */
 struct settings_view {
-    uint32_t ttl_ms; /* 0: there are no settings yet */
+    /* Each is 0 if it was never set. If `ttl_ms` is 0, there are no settings yet. */
+    CLUSTER_SETTINGS(SETTING_MEMBER, SKIP_SETTING)
     uint32_t election_ms;
     uint32_t heartbeat_ms;
     uint32_t max_drift_permille;
-    uint32_t away_ms; /* a member without a heartbeat for this long is away; 0: never set */
     /* Whether the directory `files` has been created, which happens once, when the cluster is
      * founded. The flag stays set even if the directory is missing later. */
     bool default_directory_created;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/base/defaults.h"
 #include "node_kind.h"
 #include "sim.h"
 
@@ -17,7 +18,7 @@ enum {
      * stays down are freed after their TTL, which can be 400 election timeouts plus 40,000 ms
      * (callers_control.c). A claim that nobody wants stays until the time `away` has passed. */
     RECOVERY_ELECTIONS = 600,
-    RECOVERY_MS = 70000 + NODE_AWAY_MS_DEFAULT,
+    RECOVERY_MS = 70000 + DEFAULT_AWAY_MS,
     RECOVERY_STEPS = 2000000, /* step limit for the recovery, which needs far fewer */
     CHECK_US = 2000,
     /* A recovery that has taken this long is usually waiting for a timeout, so it is checked less

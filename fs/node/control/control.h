@@ -138,11 +138,9 @@ control_next_line control__next_holder;
 control_next_line control__next_waiter;
 control_write control__check_token;
 control_write control__write_setting;
-control_write control__write_fence;
 /* Whether the answer to a request about `token` depends only on the caller's own claims, and so
  * needs no linearizable read. */
 bool control__is_own(const struct requests *requests, const struct node_request *request);
-bool control__parse_ttl(const struct requests *requests, struct span text, uint64_t *ret_ms);
 
 /* all_locks.c */
 control_show control__show_index;

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "control.h"
-#include "fs/state/jobs/event_names.h"
+#include "fs/state/settings.h"
 
 /* The handlers of one control file. If `read` is set, it serves all reads. Otherwise the file
  * consists of the output of `show` followed by the lines from `next_line`, and either function may
@@ -28,37 +28,17 @@ static void show_last(const struct rendering *file, struct text *text)
     text_string(text, "\n");
 }
 
-static void show_limit(const struct rendering *file, struct text *text)
+/* Shows the value that is in effect, which for `.ttl` and `.fence` may be the cluster's. */
+static void show_setting(enum control control, const struct rendering *file, struct text *text)
 {
-    if (file->lock->limit)
-        text_number(text, file->lock->limit);
-    else
-        text_string(text, "unlimited");
-    text_string(text, "\n");
-}
-
-static void show_ttl(const struct rendering *file, struct text *text)
-{
-    text_seconds(text,
-                 file->lock->ttl_ms ? file->lock->ttl_ms : session_ttl_ms(file->requests->session));
-    text_string(text, "\n");
-}
-
-static void show_release(const struct rendering *file, struct text *text)
-{
-    text_string(text, lock_table_release_name(file->lock->release));
-    text_string(text, "\n");
-}
-
-static void show_delay(const struct rendering *file, struct text *text)
-{
-    text_seconds(text, file->lock->delay_ms);
-    text_string(text, "\n");
-}
-
-static void show_fence(const struct rendering *file, struct text *text)
-{
-    text_string(text, fence_mode_name(lock_table_fence_of(file->requests->table, file->lock->id)));
+    const struct lock_table *table = file->requests->table;
+    const struct setting *setting = setting_of_control(control);
+    uint32_t value = control == CONTROL_FENCE
+                         ? lock_table_fence_of(table, file->lock->id)
+                         : lock_table_setting_of(table, file->lock->id, setting);
+    if (control == CONTROL_TTL && !value)
+        value = session_ttl_ms(file->requests->session);
+    setting_show(setting, value, text);
     text_string(text, "\n");
 }
 
@@ -92,15 +72,20 @@ static int write_start(struct requests *requests, const struct node_request *req
     return local__reply_written(requests, request->slot, request->write.data.len);
 }
 
-#define ROW(id, name, mode, ...) [CONTROL_##id] = {__VA_ARGS__},
-static const struct control_file files[CONTROL_COUNT] = {CONTROL_FILES(ROW)};
+#define SETTING_ROW(id, ...)             [CONTROL_##id] = {.write = control__write_setting},
+#define ROW(id, number, name, mode, ...) [CONTROL_##id] = {__VA_ARGS__},
+static const struct control_file files[CONTROL_COUNT] = {
+    CONTROL_FILES(ROW) LOCK_SETTINGS(SETTING_ROW, SETTING_ROW)};
 
 /* Adds the next lines of a control file to `line`. Returns false at the end of the file. */
 static bool render(enum control control, const struct rendering *file, struct text *line)
 {
-    if (files[control].show && !file->reader->has_head) {
+    if ((files[control].show || names_is_setting(control)) && !file->reader->has_head) {
         file->reader->has_head = true;
-        files[control].show(file, line);
+        if (files[control].show)
+            files[control].show(file, line);
+        else
+            show_setting(control, file, line);
     }
     return line->len || (files[control].next_line && files[control].next_line(file, line));
 }

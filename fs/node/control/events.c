@@ -6,6 +6,7 @@
 
 #include "control.h"
 #include "fs/state/jobs/event_names.h"
+#include "fs/state/settings.h"
 
 static bool is_news(const struct requests *requests)
 {
@@ -327,7 +328,8 @@ static void record_settings(struct requests *requests, const struct command *com
         event.lock = path_of(requests, command->lock, no_name, &path);
     event.node = command->node;
     event.actor = sender_of(requests, command);
-    for (struct event_setting setting = {.place = 0}; event_next_setting(command, &setting);) {
+    for (struct event_setting setting = {.place = 0};
+         event_next_setting(requests->table, command, &setting);) {
         requests->control->settings_ms = requests->step->wall_ms;
         event.setting = setting.name;
         event.value = setting.value;
@@ -418,14 +420,6 @@ void control__record_result(struct requests *requests, const struct command *com
     case COMMAND_RMDIR:
         record_lock(requests, event_name(EVENT_RMDIR), command);
         break;
-    case COMMAND_SET_LOCK:
-    case COMMAND_SET_TTL:
-    case COMMAND_SET_AWAY:
-    case COMMAND_SET_FENCE:
-    case COMMAND_SET_LOCKFILES:
-    case COMMAND_END_QUARANTINE:
-        record_settings(requests, command);
-        break;
     case COMMAND_INCARNATION:
         record_restart(requests, command);
         break;
@@ -439,6 +433,8 @@ void control__record_result(struct requests *requests, const struct command *com
         requests->counts.forces++;
         break;
     default:
+        if (event_sets_lock(command) || setting_of_type(command->type))
+            record_settings(requests, command);
         break;
     }
 }

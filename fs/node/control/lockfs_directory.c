@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "control.h"
-#include "fs/base/cluster_settings.h"
 #include "fs/state/jobs/event_names.h"
+#include "fs/state/settings.h"
 
 /* The file .lockfs/events */
 
@@ -57,13 +57,9 @@ static void add_pair(struct text *text, const char *key, uint64_t number)
 
 /* The file .lockfs/settings */
 
-void control__show_settings(const struct rendering *file, struct text *text)
+/* Shows the values that were chosen when the cluster was founded, and cannot be changed. */
+static void add_fixed_settings(struct text *text, struct settings_view settings)
 {
-    const struct requests *requests = file->requests;
-    const struct settings_view settings = session_settings(requests->session);
-    text_string(text, "ttl ");
-    text_seconds(text, settings.ttl_ms);
-    text_string(text, "\n");
     add_pair(text, "election_ms", settings.election_ms);
     add_pair(text, "heartbeat_ms", settings.heartbeat_ms);
     text_string(text, "max_drift "); /* shown in percent */
@@ -72,63 +68,36 @@ void control__show_settings(const struct rendering *file, struct text *text)
         text_string(text, ".");
         text_number(text, settings.max_drift_permille % 10);
     }
-    text_string(text, "\naway ");
-    text_seconds(text, settings.away_ms);
     text_string(text, "\n");
-    add_word(text, "fence", fence_mode_name(settings.fence));
-    if (*lock_table_lockfile_patterns(requests->table))
-        add_word(text, "lockfiles", lock_table_lockfile_patterns(requests->table));
 }
 
-/* Each row of CLUSTER_SETTINGS has a function set_NAME(), which parses the value and proposes the
- * change. */
-
-static int set_ttl(struct requests *requests, const struct node_request *request, struct span value)
+void control__show_settings(const struct rendering *file, struct text *text)
 {
-    uint64_t ttl_ms = 0;
-    if (!control__parse_ttl(requests, value, &ttl_ms))
-        return -EINVAL;
-    struct command command = {.type = COMMAND_SET_TTL, .cluster.ttl_ms = (uint32_t)ttl_ms};
-    return inflight__submit(requests, request, &command, 0, false);
+    const struct settings_view settings = session_settings(file->requests->session);
+    const char *patterns = lock_table_lockfile_patterns(file->requests->table);
+    for (const struct setting *setting = settings_of_cluster; setting->name; setting++) {
+        if (setting->kind == VALUE_PATTERNS && *patterns)
+            add_word(text, setting->name, patterns);
+        if (setting->kind == VALUE_PATTERNS || setting->is_write_only)
+            continue;
+        text_string(text, setting->name);
+        text_string(text, " ");
+        setting_show(setting, setting_stored(setting, &settings), text);
+        text_string(text, "\n");
+        if (setting->type == COMMAND_SET_TTL)
+            add_fixed_settings(text, settings);
+    }
 }
 
-static int set_fence(struct requests *requests, const struct node_request *request,
-                     struct span value)
+/* Proposes a new value for a setting. The writer gets only an errno, so the daemon's log explains
+ * the refusals that are not obvious. */
+static int change_setting(struct requests *requests, const struct node_request *request,
+                          const struct setting *setting, struct span value)
 {
-    struct command command = {.type = COMMAND_SET_FENCE};
-    if (!fence_mode_parse(value, &command.cluster.fence))
-        return -EINVAL;
-    return inflight__submit(requests, request, &command, 0, false);
-}
-
-static int set_away(struct requests *requests, const struct node_request *request,
-                    struct span value)
-{
-    uint64_t away_ms = 0;
-    if (!text_parse_duration(value, &away_ms) || away_ms < requests->step->config.ttl_min_ms ||
-        away_ms > LIMIT_AWAY_MS)
-        return -EINVAL;
-    struct command command = {.type = COMMAND_SET_AWAY, .cluster.away_ms = (uint32_t)away_ms};
-    return inflight__submit(requests, request, &command, 0, false);
-}
-
-static int set_quarantine(struct requests *requests, const struct node_request *request,
-                          struct span value)
-{
-    struct command command = {.type = COMMAND_END_QUARANTINE};
-    if (!text_equals(value, "0"))
-        return -EINVAL;
-    return inflight__submit(requests, request, &command, 0, false);
-}
-
-/* Changes the setting `lockfiles`. The writer gets only an errno, so the daemon's log explains a
- * refusal. */
-static int set_lockfiles(struct requests *requests, const struct node_request *request,
-                         struct span patterns)
-{
-    struct command command = {.type = COMMAND_SET_LOCKFILES, .cluster.lockfiles = patterns};
-    if (!lockfile_patterns_are_valid(patterns)) {
-        step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_BAD_PATTERNS});
+    struct command command = {.lock = 0};
+    if (!setting_parse(setting, value, requests->step->config.ttl_min_ms, &command)) {
+        if (setting->kind == VALUE_PATTERNS)
+            step_notice(requests->step, (struct node_notice){.type = NODE_NOTICE_BAD_PATTERNS});
         return -EINVAL;
     }
     const int error = inflight__submit(requests, request, &command, 0, false);
@@ -143,11 +112,9 @@ int control__write_settings(struct requests *requests, const struct node_request
     (void)handle;
     const struct span line = text_trim(request->write.data);
     struct span value = {"", 0};
-#define SET_IF_NAMED(name, ...)                                                                    \
-    if (text_equals(line, #name) || text_begins_with_word(line, #name, &value))                    \
-        return set_##name(requests, request, text_trim(value));
-    CLUSTER_SETTINGS(SET_IF_NAMED)
-#undef SET_IF_NAMED
+    for (const struct setting *setting = settings_of_cluster; setting->name; setting++)
+        if (text_equals(line, setting->name) || text_begins_with_word(line, setting->name, &value))
+            return change_setting(requests, request, setting, text_trim(value));
     /* `lockfs backup` reports its success through this file too. */
     struct command command = {.type = COMMAND_BACKED_UP};
     if (!text_equals(line, "backup saved"))

@@ -5,7 +5,7 @@
 #include <errno.h>
 
 #include "control.h"
-#include "fs/state/jobs/event_names.h"
+#include "fs/state/settings.h"
 
 bool control__is_own(const struct requests *requests, const struct node_request *request)
 {
@@ -146,80 +146,28 @@ bool control__next_waiter(const struct rendering *file, struct text *line)
     return true;
 }
 
-bool control__parse_ttl(const struct requests *requests, struct span text, uint64_t *ret_ms)
-{
-    return text_parse_duration(text, ret_ms) && *ret_ms >= requests->step->config.ttl_min_ms &&
-           *ret_ms <= LIMIT_TTL_MS;
-}
-
-/* Parses the text that was written to a setting's control file into `command`. Returns 0 or a
- * negative errno. */
-static int parse_setting(const struct requests *requests, enum control control,
-                         const struct lock_view *lock, struct span text, struct command *command)
-{
-    uint64_t number;
-    text = text_trim(text);
-    switch (control) {
-    case CONTROL_LIMIT:
-        command->set.attributes = ATTRIBUTE_LIMIT;
-        if (lock->id == LOCK_TABLE_ROOT)
-            return -EPERM; /* a limit on the root would make all users block each other */
-        if (text_equals(text, "unlimited"))
-            return 0;
-        if (!text_parse_number(text, &number) || !number || number > LIMIT_CLAIMS)
-            return -EINVAL;
-        command->set.limit = (uint32_t)number;
-        return 0;
-    case CONTROL_TTL:
-        command->set.attributes = ATTRIBUTE_TTL;
-        if (!control__parse_ttl(requests, text, &number))
-            return -EINVAL;
-        command->set.ttl_ms = (uint32_t)number;
-        return 0;
-    case CONTROL_DELAY:
-        command->set.attributes = ATTRIBUTE_DELAY;
-        if (!text_parse_duration(text, &number) || number > LIMIT_DELAY_MS)
-            return -EINVAL;
-        command->set.delay_ms = (uint32_t)number;
-        return 0;
-    case CONTROL_RELEASE:
-        command->set.attributes = ATTRIBUTE_RELEASE;
-        for (enum release_mode mode = RELEASE_CLOSE; mode <= RELEASE_NEVER; mode++)
-            if (text_equals(text, lock_table_release_name(mode)))
-                command->set.release = mode;
-        return command->set.release ? 0 : -EINVAL;
-    default:
-        return -EPERM;
-    }
-}
-
 int control__write_setting(struct requests *requests, const struct node_request *request,
                            const struct handle *handle)
 {
-    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    struct command command = {
-        .type = COMMAND_SET_LOCK, .lock = inode->lock, .set.caller_uid = request->uid};
+    const struct setting *setting = setting_of_control(handle->control.file);
+    struct command command = {.lock = tree_at(&requests->tree, handle->inode)->lock};
     struct lock_view lock;
-    int error = -ESTALE;
-    if (lock_table_get_lock(requests->table, inode->lock, &lock))
-        error = parse_setting(requests, handle->control.file, &lock, request->write.data, &command);
-    if (error)
-        return error;
-    return inflight__submit(requests, request, &command, 0, false);
-}
-
-/* Serves a write to `.fence`, which sets whether the lock's holders are paused or killed when their
- * claims are in doubt. The owner may always turn fencing off, but may choose the mode `all` only if
- * root has set `all` for the cluster. */
-int control__write_fence(struct requests *requests, const struct node_request *request,
-                         const struct handle *handle)
-{
-    struct command command = {.type = COMMAND_SET_FENCE,
-                              .lock = tree_at(&requests->tree, handle->inode)->lock};
-    if (!fence_mode_parse(text_trim(request->write.data), &command.cluster.fence) ||
-        (command.cluster.fence == FENCE_ALL &&
-         session_settings(requests->session).fence != FENCE_ALL))
+    if (!lock_table_get_lock(requests->table, command.lock, &lock))
+        return -ESTALE;
+    if (!lock_table_has_format(requests->table, setting->since))
+        return -EOPNOTSUPP;
+    if (setting->control == CONTROL_LIMIT && lock.id == LOCK_TABLE_ROOT)
+        return -EPERM; /* a limit on the root would make all users block each other */
+    if (!setting_parse(setting, text_trim(request->write.data), requests->step->config.ttl_min_ms,
+                       &command))
         return -EINVAL;
+    /* The owner may always turn fencing off, but may choose the mode `all` only if root has set
+     * `all` for the cluster. */
+    if (setting->control == CONTROL_FENCE && command.cluster.fence == FENCE_ALL &&
+        session_settings(requests->session).fence != FENCE_ALL)
+        return -EINVAL;
+    if (command.type == COMMAND_SET_LOCK)
+        command.set.caller_uid = request->uid;
     return inflight__submit(requests, request, &command, 0, false);
 }
 

@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "fs/state/locks/conflict_queries.h"
+#include "fs/state/settings.h"
 #include "session_internal.h"
 
 bool session_take_role_change(struct session *session)
@@ -125,9 +126,9 @@ static void notify_holders(struct session *session, const struct command *comman
  * asking the leader: permissions, settings, or the cluster's membership. */
 static bool concerns_all(const struct command *command)
 {
+    const struct setting *setting = setting_of_type(command->type);
     return (command->type == COMMAND_SET_LOCK && !(command->set.attributes & ATTRIBUTE_MTIME)) ||
-           command->type == COMMAND_SET_TTL || command->type == COMMAND_SET_FENCE ||
-           command->type == COMMAND_SET_LOCKFILES || command->type == COMMAND_LEAVE ||
+           (setting && !setting->can_wait) || command->type == COMMAND_LEAVE ||
            command->type == COMMAND_REPLACE || command->type == COMMAND_LEFT;
 }
 

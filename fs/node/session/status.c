@@ -2,6 +2,7 @@
  * Accessors for this node's session, and the flag that records that the cluster has stopped
  * responding.
  */
+#include "fs/state/settings.h"
 #include "session_internal.h"
 
 uint64_t session_incarnation(const struct session *session)
@@ -79,8 +80,9 @@ struct settings_view session_settings(const struct session *session)
              * from a backup, and keeps its fencing setting. */
             .fence = settings.default_directory_created ? settings.fence : config->fence,
         };
-    if (!settings.away_ms)
-        settings.away_ms = NODE_AWAY_MS_DEFAULT;
+    for (const struct setting *setting = settings_of_cluster; setting->name; setting++)
+        if (setting->initial && !setting_stored(setting, &settings))
+            setting_store(setting, &settings, setting->initial);
     return settings;
 }
 

@@ -45,7 +45,7 @@ bool event_is_loss(const struct command *command, const struct effect *ended);
 
 /* A setting that a command changes, with its value in the form that its control file takes. */
 struct event_setting {
-    uint32_t place; /* iteration state of event_next_setting(); start with 0 */
+    uint32_t place, row; /* iteration state of event_next_setting(); start with 0 */
     const char *name;
     struct span value;
     char buffer[LIMIT_LOCKFILE_PATTERNS_BYTES];
@@ -55,6 +55,7 @@ struct event_setting {
 bool event_sets_lock(const struct command *command);
 /* Fills `setting` with the next setting that the command changes. Returns false after the last
  * one. */
-bool event_next_setting(const struct command *command, struct event_setting *setting);
+bool event_next_setting(const struct lock_table *table, const struct command *command,
+                        struct event_setting *setting);
 
 #endif

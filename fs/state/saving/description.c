@@ -57,6 +57,24 @@ static const char *const type_words[] = {
     }
 /* NOLINTEND(bugprone-macro-parentheses) */
 
+/* The build fails here if snapshots or backups would lose a setting. */
+/* clang-format off */
+/* NOLINTBEGIN(bugprone-macro-parentheses): the arguments are names of members */
+#define OR_KEEPS(how, member, argument, use) \
+    || (offsetof(struct saved, member) == WANTED && BACKUP_##use != BACKUP_NO)
+#define CHECK_KEPT(list, member) { \
+    enum { WANTED = offsetof(struct saved, member) }; \
+    static_assert(0 list(OR_KEEPS), #list " needs a row with KEPT_IF_SET for " #member); }
+#define CHECK_LOCK(id, member, ...) CHECK_KEPT(LOCK_FIELDS, lock.member)
+#define CHECK_CLUSTER(id, member, ...) CHECK_KEPT(TABLE_FIELDS, table.settings.member)
+/* NOLINTEND(bugprone-macro-parentheses) */
+__attribute__((unused)) static void check_settings(void)
+{
+    LOCK_SETTINGS(CHECK_LOCK, SKIP_SETTING)
+    CLUSTER_SETTINGS(CHECK_CLUSTER, SKIP_SETTING)
+}
+/* clang-format on */
+
 static const struct saved_field JOIN_TOKEN_ROWS[] = {JOIN_TOKEN_FIELDS(ROW)};
 static const struct saved_field RANGE_ROWS[] = {RANGE_FIELDS(ROW)};
 static const struct saved_field TALLY_ROWS[] = {TALLY_FIELDS(ROW)};

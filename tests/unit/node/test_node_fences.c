@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/base/defaults.h"
 #include "fs/lockfs.h"
 #include "interleavings.h"
 
@@ -122,7 +123,7 @@ static void test_long_outage(void)
     uint64_t token;
     cut_from(nodes, A);
     pause_tree(nodes, true);
-    nodes_run(nodes, 2 * (uint64_t)NODE_AWAY_MS_DEFAULT);
+    nodes_run(nodes, 2 * (uint64_t)DEFAULT_AWAY_MS);
     tap_equal(verdict(nodes), FENCE_PAUSE, "a holder stays paused during an outage of ten minutes");
     node_write_metrics(nodes_at(nodes, N)->node, text);
     tap_ok(strstr(text, "\nlockfs_fence_paused 1\n") != NULL, "the metrics still count its pause");

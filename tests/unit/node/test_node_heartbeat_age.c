@@ -2,6 +2,7 @@
  * Tests how the leader measures the time since a node's last heartbeat (rule C1), and when an
  * expired but resumable claim finally ends (rule C3).
  */
+#include "fs/base/defaults.h"
 #include "fs/lockfs.h"
 #include "interleavings.h"
 
@@ -217,7 +218,7 @@ static void test_ends(void)
 {
     struct nodes_file file;
     check_ends(begin_file("fence off", CLAIM_FLOCK), NODES_TTL_MS, "without fencing");
-    check_ends(begin_file("fence on", CLAIM_FLOCK), NODE_AWAY_MS_DEFAULT, "that nobody wants");
+    check_ends(begin_file("fence on", CLAIM_FLOCK), DEFAULT_AWAY_MS, "that nobody wants");
 
     struct nodes *nodes = begin_file("fence on", CLAIM_FLOCK);
     nodes_set(nodes, A, ".lockfs", "settings", "away 30s");
@@ -344,9 +345,9 @@ static void test_resumable(void)
     tap_ok(is_running(nodes), "nothing is marked as expired before the TTL");
     nodes_run(nodes, 2 * (uint64_t)SLACK_MS);
     tap_ok(is_marked(nodes), "the claim and its run are marked as expired after the TTL");
-    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 2);
+    nodes_run(nodes, DEFAULT_AWAY_MS / 2);
     move_lead(nodes);
-    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 4);
+    nodes_run(nodes, DEFAULT_AWAY_MS / 4);
     tap_ok(is_marked(nodes), "the marks outlast the leader");
     tap_ok(shows(nodes, "l", "token", " f\n"), "`token` does not call a resumable claim free");
     nodes_heal(nodes, N);
@@ -361,13 +362,13 @@ static void test_ended_for_good(bool is_asked_for)
 {
     struct nodes *nodes = begin_paused_job();
     struct nodes_file file;
-    nodes_run(nodes, NODE_AWAY_MS_DEFAULT / 2);
+    nodes_run(nodes, DEFAULT_AWAY_MS / 2);
     if (is_asked_for) {
         nodes_open_file(nodes, B, "l", "f", OTHER, &file);
         tap_equal(test_lock(nodes, &file), NODE_FLOCK_UNLOCK, "F_GETLK finds an expired lock free");
     } else {
         move_lead(nodes);
-        nodes_run(nodes, NODE_AWAY_MS_DEFAULT * 5 / 8);
+        nodes_run(nodes, DEFAULT_AWAY_MS * 5 / 8);
     }
     const char *when = is_asked_for ? "after F_GETLK" : "at `away`, despite a new leader";
     tap_ok(!claims(nodes) && shows(nodes, ".lockfs", "jobs", "\"end\":\"node_lost\""),
