@@ -30,7 +30,9 @@ bool session_admits(const struct session *session, const struct session_message 
 {
     const bool asks_leader = message->type == SESSION_RENEW || message->type == SESSION_COMMAND ||
                              message->type == SESSION_READ;
-    return asks_leader || session_trusts(session, message->from);
+    const uint64_t known_flags = SESSION_IS_RELEASE | SESSION_RESENT | SESSION_DEFERRED;
+    return (asks_leader && !(message->flags & ~known_flags)) ||
+           session_trusts(session, message->from);
 }
 
 struct tracked_session *session__find_unproven(struct session *session, uint64_t id)

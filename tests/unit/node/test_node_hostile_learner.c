@@ -155,8 +155,8 @@ static void test_claims_and_settings(void)
         {"set the TTL of a lock that only it holds",
          0,
          {COMMAND_SET_LOCK, .lock = own, .set.attributes = ATTRIBUTE_TTL, .set.ttl_ms = 60000}},
-        {"name unknown settings without hanging the voters",
-         0,
+        {"name unknown settings",
+         EPERM,
          {COMMAND_SET_LOCK, .lock = own, .set.attributes = 1U << 31}},
         {"revoke its own claim", 0, {COMMAND_FORCE, .lock = own, .name = NAME("x")}},
         {"make a name with a slash", EPERM, {COMMAND_MKDIR, .lock = own, .name = NAME("a/b")}},
@@ -538,6 +538,21 @@ static void test_raft_messages(void)
     end("each message of Raft, with a later term");
 }
 
+static void test_message_flags(void)
+{
+    begin("");
+    const struct command command = {COMMAND_MKDIR, .lock = id("/ci"), .name = NAME("new")};
+    const uint64_t seq = scene.forger.seq;
+    for (uint64_t flag = 2 * (uint64_t)SESSION_DEFERRED; flag; flag <<= 1) {
+        give_with(command, flag);
+        scene.forger.seq = seq;
+    }
+    tap_ok(!id("/ci/new"), "a learner's message with an unknown flag is dropped");
+    tap_equal(give_with(command, SESSION_RESENT), 0,
+              "the same message with a known flag is served");
+    end("unknown flags");
+}
+
 static void test_false_leader(void)
 {
     uint64_t token;
@@ -633,6 +648,7 @@ int main(void)
     test_filling();
     test_entries_in_flight();
     test_raft_messages();
+    test_message_flags();
     test_false_leader();
     test_digests();
     test_at_random(run_length("ROUNDS", 20));

@@ -8,6 +8,9 @@
  */
 #include <errno.h>
 
+#include "fs/state/settings.h"
+#include "fs/wire/command_types.h"
+#include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
@@ -802,6 +805,126 @@ static void test_after_leaving(void)
           "from a full leader after it has left");
 }
 
+/* What the checks do not know */
+
+static void use_format(uint32_t format)
+{
+    must(root_submit((struct command){COMMAND_FORMAT, .cluster.format = format}));
+}
+
+/* Sends the command with each single bit in its member `flags`, and returns the bits that the rules
+ * for learners let pass. */
+static uint32_t accepted_flags(struct command *command, uint32_t *flags)
+{
+    uint32_t accepted = 0;
+    for (*flags = 1; *flags; *flags <<= 1)
+        accepted |= is_distrusted(give(*command)) ? 0 : *flags;
+    return accepted;
+}
+
+static void check_flags(struct command *command, uint32_t *flags, uint32_t known, const char *type)
+{
+    use_format(FORMAT_KNOWN_FLAGS - 1);
+    tap_equal(accepted_flags(command, flags), UINT32_MAX,
+              "in the old format, a learner's %s may have any flag", type);
+    use_format(FORMAT);
+    tap_equal(accepted_flags(command, flags), known, "a learner's %s may have only known flags",
+              type);
+}
+
+static void test_unknown_flags(void)
+{
+    const uint32_t permissions = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID;
+    const uint32_t times = ATTRIBUTE_MTIME | ATTRIBUTE_CHOSEN_MTIME;
+    uint32_t settings = 0;
+    for (const struct setting *setting = settings_of_lock; setting->name; setting++)
+        settings |= setting->attribute;
+    begin("");
+    be(LEARNER);
+    struct command command = {COMMAND_SET_LOCK, .lock = (uint64_t)must(root_mkdir("own")),
+                              .name = span_of("x")};
+    check_flags(&command, &command.set.attributes, permissions | times | settings, "SET_LOCK");
+    command.type = COMMAND_SET_CLAIM;
+    check_flags(&command, &command.set.attributes, permissions, "SET_CLAIM");
+    command.type = COMMAND_TRUNCATE;
+    check_flags(&command, &command.set.attributes, permissions, "TRUNCATE");
+    command =
+        (struct command){COMMAND_FILE_SETATTR, .inode = (uint64_t)must(root_open("files/own"))};
+    check_flags(&command, &command.file.set.attributes, permissions | times | ATTRIBUTE_SIZE,
+                "FILE_SETATTR");
+    command = (struct command){.type = COMMAND_BEGIN_RUN};
+    check_flags(&command, &command.begin.flags, ~UINT32_C(0x78), "BEGIN_RUN");
+}
+
+/* The types that a learner may send, each with the number of fields in its payload, not counting
+ * the settings of a lock. Before you raise a number, make sure in fs/state/trust.c that a false
+ * value in the new field cannot harm other nodes. */
+static const struct {
+    enum command_type type;
+    int fields;
+} reviewed[] = {
+    {COMMAND_INCARNATION, 8},  {COMMAND_MKDIR, 1},        {COMMAND_RMDIR, 0},
+    {COMMAND_ACQUIRE, 20},     {COMMAND_RELEASE, 0},      {COMMAND_UNLOCK, 7},
+    {COMMAND_UNLINK, 1},       {COMMAND_CANCEL, 3},       {COMMAND_WRITE, 3},
+    {COMMAND_TRUNCATE, 6},     {COMMAND_SET_LOCK, 6},     {COMMAND_SET_CLAIM, 5},
+    {COMMAND_FORCE, 0},        {COMMAND_LOSE, 2},         {COMMAND_REFUSED, 1},
+    {COMMAND_FILE_CREATE, 23}, {COMMAND_FILE_LINK, 19},   {COMMAND_FILE_UNLINK, 10},
+    {COMMAND_FILE_RENAME, 20}, {COMMAND_FILE_WRITE, 23},  {COMMAND_FILE_SETATTR, 14},
+    {COMMAND_FILE_UNDO, 2},    {COMMAND_FILE_BREAK, 3},   {COMMAND_LEAVE, 2},
+    {COMMAND_DESCRIBE, 5},     {COMMAND_DIGEST, 2},       {COMMAND_BEGIN_RUN, 10},
+    {COMMAND_END_RUN, 5},      {COMMAND_FORGET_JOB, 1},   {COMMAND_KEEP, 4},
+    {COMMAND_GIVE_BACK, 3},    {COMMAND_HOLDER_ENDED, 2}, {COMMAND_SET_FENCE, 1},
+    {COMMAND_TEST_LOCK, 7},    {COMMAND_FENCED, 10},
+};
+
+static int count_fields(enum command_type type)
+{
+    int count = 0;
+    while (command_layout_of(type)->fields[count].kind != FIELD_END)
+        count++;
+    for (const struct setting *setting = settings_of_lock; setting->name; setting++)
+        count -= setting->type == type && setting->attribute;
+    return count;
+}
+
+static void test_unknown_commands(void)
+{
+    bool is_reviewed[COMMAND_TYPE_MAX + 1] = {false};
+    for (size_t i = 0; i < sizeof reviewed / sizeof *reviewed; i++) {
+        is_reviewed[reviewed[i].type] = true;
+        tap_equal(count_fields(reviewed[i].type), reviewed[i].fields,
+                  "all fields of command %d were reviewed for learners", reviewed[i].type);
+    }
+    begin("");
+    be(LEARNER);
+    for (enum command_type type = 1; type <= COMMAND_TYPE_MAX; type++)
+        if (!is_reviewed[type] && !command_is_leaders(type))
+            tap_ok(is_distrusted(give((struct command){type, .member.identity = 1})),
+                   "a learner cannot send command %d", type);
+}
+
+static void test_every_setting(void)
+{
+    for (const struct setting *setting = settings_of_lock; setting->name; setting++) {
+        char buffer[32];
+        struct text text = {.data = buffer, .size = sizeof buffer};
+        begin("");
+        use_format(FORMAT);
+        struct command command = {.lock = (uint64_t)must(root_mkdir("voters"))};
+        uint32_t largest = setting->kind == VALUE_WORD ? SETTING_WORDS : setting->max;
+        while (!setting_is_valid(setting, largest))
+            largest--;
+        setting_show(setting, largest, &text);
+        tap_ok(setting_parse(setting, (struct span){buffer, text.len}, 0, &command),
+               "%s accepts the text that it shows", setting->name);
+        be(LEARNER);
+        tap_ok(is_distrusted(give(command)), "a learner cannot change %s of a voter's lock",
+               setting->name);
+        command.lock = (uint64_t)must(root_mkdir("own"));
+        tap_equal(give(command), 0, "a learner can change %s of its own lock", setting->name);
+    }
+}
+
 int main(void)
 {
     test_names();
@@ -827,6 +950,9 @@ int main(void)
     test_inherited_locks();
     test_owners();
     test_zones();
+    test_unknown_flags();
+    test_unknown_commands();
+    test_every_setting();
     test_sessions();
     test_after_leaving();
     test_too_many_claims();
