@@ -40,6 +40,8 @@ def honest(voter, learner):
                 " && rmdir ci/own")
     t.same((result.returncode, result.stderr), (0, ""), "a learner makes, changes and removes a lock")
     t.fails("EPERM", "a learner cannot change the cluster's TTL", learner.put, "ttl 90", ".lockfs", "settings")
+    for order in ("add", "replace 1", "remove 1", "lead 1", "rekey", "join-tokens", "revoke all"):
+        t.fails("EPERM", "a learner cannot give the order '%s'" % order, learner.put, order, ".lockfs", "members")
     t.ok(learner.wait_for_log("gets EPERM: a learner may not"), "the learner's log says why")
     t.same(learner.cat("files", "data"), "precious\n", "a learner reads outside its path")
     t.ok("  only /ci\n" in voter.member()[1] and '"/ci"' in voter.member("--json")[1], "lockfs member shows the path")
