@@ -474,7 +474,7 @@ static void aim_at_job(struct forger *forger, struct command *command)
                                .period_begin_s = (int64_t)near(forger, (uint64_t)begin_s),
                                .period_end_s = (int64_t)near(forger, (uint64_t)begin_s + 10),
                                .attempts = (uint32_t)near(forger, 2),
-                               .flags = forger_choose(forger, 16),
+                               .flags = forger_choose(forger, 9), /* 8 is unknown */
                                .zone = {"UTC\n", forger_choose(forger, 5)}};
     else
         command->outcome = (struct run_outcome){.begin_seq = forger->seq - 1,
