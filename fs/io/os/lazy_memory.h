@@ -19,7 +19,7 @@ enum { LAZY_MEMORY_AREAS = 8 };
  *
  * The first access to a chunk must come from a thread that does not block SIGSEGV. It must not come
  * from a system call, which would fail with EFAULT. Faults outside lazy memory still terminate the
- * process. Under gdb, first enter "handle SIGSEGV nostop noprint pass".
+ * process. CONTRIBUTING.md says how to use gdb with these faults.
  */
 void *lazy_memory_alloc(size_t bytes);
 /* Frees the area that contains `address`. NULL is allowed. */
