@@ -210,6 +210,20 @@ static void test_twin_beside_original(uint64_t id, const char *what)
     site_close(site);
 }
 
+static void test_twin_during_stop(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine **m = site->machines;
+    struct machine *twin = start_twin(site, 3);
+    const struct peer_ping ping = {.key = SITE_FIRST_KEY, .newest_key = SITE_FIRST_KEY};
+    membership_note_stop(m[1]->run.membership);
+    nodes_run(site->nodes, 2 * LIMIT_SILENT_MS);
+    membership_ping(m[1]->run.membership, 3, &ping);
+    tap_equal(machine_dial(twin, m[1]), PEER_REFUSED_CLONE,
+              "a daemon that is slow to stop still refuses the twin of a running member");
+    site_close(site);
+}
+
 static void test_quick_reboot(void)
 {
     struct site *site = site_open_running(3, 0, 0);
@@ -351,6 +365,7 @@ int main(void)
     test_stopping();
     test_twin_beside_original(3, "voter");
     test_twin_beside_original(4, "learner");
+    test_twin_during_stop();
     test_quick_reboot();
     test_harmless_refusals();
     test_older_release();

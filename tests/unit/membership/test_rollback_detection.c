@@ -96,6 +96,21 @@ static void test_hellos(void)
     }
 }
 
+/* Only the timer runs, as on a node that is cut off and gets no events. */
+static void test_position_without_events(void)
+{
+    struct site *site = site_open_running(3, 0, 0);
+    struct machine *machine = site->machines[1];
+    site_run(site, 2 * LIMIT_PING_MS);
+    report(machine, VOTER, 500, TERM);
+    nodes_run(site->nodes, LIMIT_SILENT_MS + LIMIT_PING_MS);
+    membership_timer(machine->run.membership);
+    machine_finish_writes(machine);
+    tap_equal(machine_stored(machine, VOTER)->progress.index, 500,
+              "the first timer after a member has gone down stores its position");
+    site_close(site);
+}
+
 static void test_silence(void)
 {
     struct site *site = site_open_running(3, 0, 1);
@@ -174,6 +189,7 @@ int main(void)
 {
     test_pings();
     test_hellos();
+    test_position_without_events();
     test_silence();
     test_position_of_sole_voter();
     test_wait_for_spares();

@@ -249,6 +249,38 @@ static void test_exclusive_again_in_snapshot(bool after_downgrade)
     nodes_close(nodes);
 }
 
+/* Once the claim of the upgrade has expired, the leader ends the empty session too. */
+static void test_upgrade_in_ended_session(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    nodes_open_file(nodes, N, "l", "a", HOLDER, &file);
+    nodes_flock(nodes, &file, NODE_FLOCK_SHARED, false, HOLDER);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, HOLDER);
+    hide_result(nodes);
+    tap_ok(nodes_logged(nodes, A, COMMAND_EXPIRE_SESSION, N) &&
+               heal_by_snapshot(nodes) == FENCE_RUN,
+           "a caller that waits for an upgrade is not killed if a snapshot ends its session");
+    nodes_close(nodes);
+}
+
+/* The holder has an fcntl lock and a flock, and releases only the fcntl lock. */
+static void test_unlock_in_snapshot(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin_ordinary(&file);
+    nodes_flock(nodes, &file, NODE_FLOCK_SHARED, false, HOLDER);
+    nodes_wait(nodes, N, ask_bytes(nodes, &file, NODE_FLOCK_SHARED, 0, 9), NODES_TTL_MS);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    ask_bytes(nodes, &file, NODE_FLOCK_UNLOCK, 0, 9);
+    hide_result(nodes);
+    tap_ok(heal_by_snapshot(nodes) == FENCE_RUN && !rows_token(nodes, &file),
+           "bytes that were unlocked before a snapshot do not count as lost");
+    nodes_close(nodes);
+}
+
 static void test_no_grace(void)
 {
     struct nodes_file file;
@@ -407,6 +439,26 @@ static void test_closer(void)
     nodes = begin(CLAIM_FLOCK, &file);
     tap_ok(!closer_after(nodes, &file, WAITER) && closer_after(nodes, &file, HOLDER) == HOLDER,
            "the fence of a flock shows whether its locker has closed the file");
+    nodes_wait(nodes, N, ask_bytes(nodes, &file, NODE_FLOCK_EXCLUSIVE, 0, 9), NODES_TTL_MS);
+    const struct node_request flush = {
+        .op = NODE_OP_FLUSH, .inode = file.inode, .handle = file.handle, .fcntl.owner = HOLDER};
+    const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &flush);
+    tap_ok(needs.slot_for_flush && needs.closer_pid,
+           "the node asks who closes a flock even if that close releases fcntl locks");
+    nodes_close(nodes);
+}
+
+static void test_closer_of_created_file(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    const uint32_t slot = rows_ask_claim(nodes, N, "a", CLAIM_CREATE, false, HOLDER, &file);
+    tap_ok(!nodes_wait(nodes, N, slot, NODES_TTL_MS) && !nodes_reply(nodes, N, slot)->no_flush,
+           "the kernel is asked to report each close of a fenced O_EXCL claim");
+    nodes_file_of(nodes, N, slot, &file);
+    tap_equal(closer_after(nodes, &file, HOLDER), HOLDER,
+              "the fence of an O_EXCL claim shows that its creator has closed the file");
     nodes_close(nodes);
 }
 
@@ -482,6 +534,26 @@ static void test_promise(enum fence_cause cause, bool closes)
     tap_ok(strstr(history, cause == FENCE_DAEMON_STOPS ? "\"cause\":\"stop\""
                                                        : "\"cause\":\"forced\"") != NULL,
            "%s: the history names the cause of the loss", fence_cause_name(cause));
+    nodes_close(nodes);
+}
+
+/* An fcntl request on a second handle is in flight when the holder asks for its lease. The test
+ * plays the I/O layer, which counts the promises that it has queued and written. */
+static void test_promise_for_request(void)
+{
+    struct nodes_file file, second;
+    struct nodes *nodes = begin_ordinary(&file);
+    struct node_io_counts *counts = &nodes_at(nodes, N)->io_counts;
+    uint64_t lease_ms;
+    nodes_open_file(nodes, N, "l", "data", HOLDER, &second);
+    nodes_wait(nodes, N, ask_bytes(nodes, &file, NODE_FLOCK_SHARED, 0, 9), NODES_TTL_MS);
+    nodes_lease(nodes, &file, &lease_ms);
+    ask_bytes(nodes, &second, NODE_FLOCK_EXCLUSIVE, 10, 19);
+    counts->promises_queued = 1;
+    tap_equal(nodes_lease(nodes, &file, &lease_ms), -ERESTART,
+              "a lease is not reported before the promise for the owner's other handle is written");
+    counts->promises_written = 1;
+    tap_equal(nodes_lease(nodes, &file, &lease_ms), 0, "the lease is reported after that write");
     nodes_close(nodes);
 }
 
@@ -569,6 +641,8 @@ int main(void)
     test_upgrade_in_snapshot();
     test_exclusive_again_in_snapshot(false);
     test_exclusive_again_in_snapshot(true);
+    test_upgrade_in_ended_session();
+    test_unlock_in_snapshot();
     test_no_grace();
     test_answer_after_doubt();
     test_stall_before_report();
@@ -577,11 +651,13 @@ int main(void)
     test_no_fencer(CLAIM_CREATE);
     test_no_fencer(CLAIM_FLOCK);
     test_no_fencer(CLAIM_FCNTL);
+    test_closer_of_created_file();
     test_exemptions();
     for (int closes = 0; closes < 2; closes++) {
         test_promise(FENCE_LOCK_BROKEN, closes);
         test_promise(FENCE_DAEMON_STOPS, closes);
     }
+    test_promise_for_request();
     test_guard();
     return tap_done();
 }

@@ -290,6 +290,30 @@ static void test_cut(void (*event)(void), const char *what)
     tap_ok(!fence()->id, "a lockfile that is lost already gets no new fence");
 }
 
+static void test_pid_of_fenced_script(void)
+{
+    const struct relative script = {.process = {SCRIPT, 10 * (uint64_t)SCRIPT, ""}};
+    const struct lineage lineage = {
+        .ancestors = {{.process = {HOLDER, 10 * (uint64_t)HOLDER, ""}}, script},
+        .count = 2,
+        .named = script,
+        .number = SCRIPT,
+        .may_signal = true};
+    begin("fence all");
+    call_as("job",
+            (struct node_request){
+                .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
+    create_in(file.inode, "pid");
+    const struct node_request request = {.op = NODE_OP_WRITE,
+                                         .inode = file.inode,
+                                         .handle = file.handle,
+                                         .write.data = span_of("6\n"),
+                                         .lineage = &lineage};
+    tap_ok(!nodes_wait(nodes, N, nodes_ask(nodes, N, request, HOLDER), TIMEOUT_MS) &&
+               nodes_fence(nodes, N, SCRIPT)->id,
+           "under `fence all`, a script is fenced if its tool creates a directory with its PID");
+}
+
 static void test_outage(void)
 {
     begin_with_pid();
@@ -745,6 +769,7 @@ int main(void)
     test_cut(miss_entries, "a snapshot");
     test_cut(restart, "a restart");
     test_cut(take_over, "a live restart");
+    test_pid_of_fenced_script();
     test_outage();
     for (int has_read_lease = 0; has_read_lease < 2; has_read_lease++) {
         test_touch_in_outage(has_read_lease, true);

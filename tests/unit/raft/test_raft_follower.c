@@ -208,6 +208,17 @@ static bool diverges(struct raft_message message, const struct raft_entry *entri
         .type = RAFT_MESSAGE_SNAPSHOT, .term = 3, .snapshot = { __VA_ARGS__ }                      \
     }
 
+/* The follower's second entry is from an earlier leader, and may differ from the committed one. */
+static void test_commit_of_unverified_entry(void)
+{
+    struct lone *lone = new_follower_with(2, 0);
+    DELIVER(lone, APPEND, 3, .term = 3,
+            .append = {.prev_index = 1, .prev_term = 1, .commit = 2, .committed = 2, .round = 1});
+    tap_equal(raft_get_commit(lone->raft), 1,
+              "a follower commits only the entries that are known to match the leader's");
+    lone_free(lone);
+}
+
 static void test_divergence(void)
 {
     tap_ok(diverges(APPEND(3, 3, 2, 0, 0, 1, 0), NULL), "another committed entry stops a follower");
@@ -341,6 +352,7 @@ int main(void)
     test_acknowledgements();
     test_replaced_writes();
     test_known_commit();
+    test_commit_of_unverified_entry();
     test_divergence();
     test_unsound_chunks();
     test_order_of_chunks();
