@@ -131,6 +131,9 @@ def restore():
     is_refused(old, "move it out", "a backup in the data directory is refused", "restore", "--yes", old.data + "/backup")
     os.rename(old.data, old.data + ".moved")
     is_refused(old, "cannot find the data", "data that are not where the options say are not replaced", "restore", "--yes", backup)
+    shutil.copytree(old.data + ".moved", old.data)
+    is_refused(old, "cannot find the data", "the PID in a data directory that is not locked is not trusted", "restore", backup)
+    shutil.rmtree(old.data)
     os.rename(old.data + ".moved", old.data)
     os.mkdir(old.data + ".bin")
     result = t.run([shutil.copy(LOCKFS, old.data + ".bin"), "restore", "--yes", "--mount", old.mount, backup],
@@ -157,6 +160,33 @@ def restore():
            "--restore and --others-stopped in the daemon's own options do not count for a later recovery")
 
 
+def late_answer():
+    """One forced join waits for its user's answer while another one succeeds."""
+    join_token = new_node().start().new_join_token("add", "--learner")
+    node = new_node().start()
+    late = subprocess.Popen([LOCKFS, "join", "--force", "--mount", node.mount, join_token],
+                            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    said = b""
+    while not said.endswith(b"[y/N] ") and late.poll() is None:
+        said += late.stdout.read(1)
+    lockfs(node, "join", "--force", "--yes", join_token)
+    worker = t.status(node)["pid"]
+    late.communicate(b"y\n")
+    t.same((late.returncode, t.status(node)["pid"]), (0, worker), "a late answer does not undo a join that has succeeded")
+
+
+def join_after_interruption():
+    """The data directory is as a recovery leaves it that was killed after it had saved the state."""
+    join_token = new_node().start().new_join_token("add", "--learner")
+    node = new_node().start()
+    lockfs(node, "backup", node.data + "/recovering")
+    node.stop()
+    t.start_refused(node, "--prepare", "mark")
+    code, said = lockfs(node.start(), "join", join_token)
+    t.same((code, "was interrupted" in said, os.path.exists(node.data + "/recovering")), (t.EXIT_REFUSED, True, True),
+           "a plain join does not abandon an interrupted recovery")
+
+
 def crashed_daemon():
     """The daemon is killed while a lock is held, and the data is replaced before the next daemon can read it."""
     node = new_node().start()
@@ -170,7 +200,7 @@ def crashed_daemon():
 
 
 def unfenced_run():
-    node = new_node().start()
+    node = new_node(*t.unfenced("the recovery would otherwise kill the command itself")).start()
     run = subprocess.Popen([LOCKFS, "run", node.path("job"), "sh", "-c", "trap '' TERM; echo $$; exec sleep 600"],
                            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     command = int(run.stdout.readline())
@@ -186,4 +216,4 @@ def unfenced_run():
 # A restore or recovery derives tokens from the clock, and refuses old tokens near 2^62, which are far ahead of it.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
-t.main(lambda: t.separately(lost_quorum, restore, crashed_daemon, unfenced_run))
+t.main(lambda: t.separately(lost_quorum, restore, late_answer, join_after_interruption, crashed_daemon, unfenced_run))
