@@ -6,6 +6,7 @@ not hang when the daemon does. Many parts run a command that writes heartbeats t
 stopped.
 """
 
+import ctypes
 import os
 import select
 import signal
@@ -703,6 +704,25 @@ def hanging_keeper(node):
     process.communicate()
 
 
+def lingering_keeper(node):
+    """A killed keeper keeps its children while one of its threads cannot exit. A tracer holds that thread here."""
+    def ptrace(request, data):
+        assert ctypes.CDLL(None).ptrace(request, thread, None, ctypes.c_long(data)) == 0
+
+    seize, detach, trace_exit, all_threads = 0x4206, 17, 0x40, 0x40000000
+    process = subprocess.Popen([LOCKFS, "run", node.path("lingering"), "-c", "sleep 1000 & echo $!; wait"],
+                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    pid, keeper = int(process.stdout.readline()), keeper_of(process)
+    thread = next(int(name) for name in os.listdir("/proc/%d/task" % keeper) if int(name) != keeper)
+    ptrace(seize, trace_exit)
+    os.kill(keeper, signal.SIGKILL)
+    is_held = os.WIFSTOPPED(os.waitpid(thread, all_threads)[1])
+    t.ok(t.comes_true(lambda: not is_alive(pid)), "kill -9 of the keeper ends the command's children before the keeper is gone")
+    if is_held:
+        ptrace(detach, 0)
+    process.communicate()
+
+
 def cut_short(node):
     once = ("--wait-all", "--pause", "0", "--once-per", "day", node.path("cut"), "--")
     # SIGUSR1 reaches a process outside of the group only after `run` has seen the command end.
@@ -733,6 +753,9 @@ def max_time(node):
     deaf = dict(preexec_fn=lambda: signal.signal(signal.SIGTERM, signal.SIG_IGN))
     for name, options, script in (("a command that ignores SIGTERM", (), "echo $$; exec sleep 1000"),
                                   ("a process in another session", (), "setsid sleep 1000 & echo $!; wait"),
+                                  ("the worker of a script that exits with 0 at SIGTERM", (),
+                                   "sleep 1000 >&- 2>&- & echo $!; "
+                                   "exec env --default-signal=TERM sh -c 'trap : TERM; sleep 1000; exit 0'"),
                                   ("what --wait-all waits for", ("--wait-all",), "sleep 1000 & echo $!")):
         began = now()
         result = lockfs("run", *options, "--max-time", "500ms", "--grace", "300ms", lock, "-c", script, **deaf)
@@ -891,7 +914,7 @@ def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, signal_by_pid, streams, no_zombies,
                  left_behind, interrupted, earlier_children, suspended, stopped_group, hanging_keeper, cut_short,
-                 max_time, own_ttl, slots, left_files, directory_goes, retries,
+                 lingering_keeper, max_time, own_ttl, slots, left_files, directory_goes, retries,
                  killed_runner, grace, killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)
         part(node)

@@ -224,6 +224,23 @@ def several_losses(node):
             agent.kill()
 
 
+@t.without_fencing("the former holders must live on")
+def many_losses(node):
+    """The daemon examines only LIMIT_LOST_OPENERS former holders, so it must assume that a further one has an orphan."""
+    for ends in (0, 32):
+        lock = Lock(node, "many-%d" % ends)
+        losers, successor = [t.Agent() for _ in range(33)], t.Agent()
+        for agent in losers:
+            agent.flock_file(lock.file, t.SHARED)
+        t.force(lock.file)
+        successor.flock_file(lock.file, t.EXCLUSIVE)
+        orphan = losers[ends].child()
+        losers.pop(ends).kill()
+        t.same(read_token(orphan, lock), "ESTALE", "the orphan of former holder %d of 33 cannot read the token" % (ends + 1))
+        for agent in (*losers, orphan, successor):
+            agent.kill()
+
+
 def check_by_write(node):
     lock = Lock(node, "check")
     a, b = t.Agent(), t.Agent()
@@ -431,6 +448,7 @@ def test():
     after_loss(node, "acquire")
     after_loss(node, "flock")
     several_losses(node)
+    many_losses(node)
     check_by_write(node)
     columns(node)
     ioctls(node)
