@@ -126,6 +126,26 @@ def stalled_cluster_file(node):
         t.same(operator.finish()[0], 0, "'lockfs member %s' succeeds when the disk answers" % words[0])
 
 
+def reload_beside_read():
+    """The thread that hangs is the one that reads the log for a member that lags."""
+    environment = dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/read.flag", LOCKFS_TEST_STALLED=t.base() + "/read.stalled")
+    cluster = s.c.Cluster(count=2, environment=lambda _: environment).start()
+    leader, behind = cluster.nodes
+    cluster.isolate(behind)
+    s.reload(leader)  # closes the connection, which would deliver the entries later
+    is_free(leader, "missed")
+    s.reload(leader)  # the new worker has no entries in memory
+    before = s.worker_starts(leader)
+    with stalled(leader, leader.data + "/" + min(name for name in os.listdir(leader.data) if name.startswith("log-"))):
+        cluster.heal()
+        t.wait_until(lambda: os.path.exists(environment["LOCKFS_TEST_STALLED"]))
+        logged = len(leader.log())
+        os.kill(leader.worker_pid(), signal.SIGUSR2)
+        t.ok(not t.comes_true(lambda: "leaving the mount" in leader.log_since(logged), 1.5) and is_free(leader, "free"),
+             "a worker that is told to leave goes on serving while a read of its log hangs")
+    t.ok(t.comes_true(lambda: s.worker_starts(leader) > before), "the reload completes after that read")
+
+
 def stalls():
     node = s.SingleNode(environment=dict(t.preload("stall_open"), LOCKFS_TEST_FLAG=t.base() + "/stall.flag")).start()
     stalled_process(node)
@@ -259,4 +279,4 @@ def system_calls():
     t.same(len(others), 0, "the loop's thread makes no system call that can wait")
 
 
-t.main(lambda: t.separately(stalls, system_calls))
+t.main(lambda: t.separately(stalls, reload_beside_read, system_calls))

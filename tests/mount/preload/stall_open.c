@@ -1,6 +1,6 @@
 /*
  * LD_PRELOAD: open(2) and openat(2) of a path block while the file $LOCKFS_TEST_FLAG contains that
- * path.
+ * path. If $LOCKFS_TEST_STALLED is set, a call that blocks creates that directory.
  */
 #undef _FORTIFY_SOURCE
 #include <fcntl.h>
@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -27,9 +28,13 @@ static bool is_stalled(const char *path)
 static int open_later(int directory, const char *path, int flags, va_list list)
 {
     const int mode = flags & O_CREAT || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(list, int) : 0;
+    const char *stalled = getenv("LOCKFS_TEST_STALLED");
 
-    while (is_stalled(path))
+    while (is_stalled(path)) {
+        if (stalled)
+            mkdir(stalled, 0700);
         usleep(10000);
+    }
     return (int)syscall(SYS_openat, directory, path, flags, mode);
 }
 
