@@ -31,6 +31,7 @@ struct change {
     char *path;
     struct file *file;
     bool with_next;
+    bool is_lost; /* decided at a power failure */
 };
 
 struct powerless_disk {
@@ -111,14 +112,13 @@ static bool is_in_directory(const char *path, const char *directory)
     return strncmp(path, directory, len) == 0 && path[len] == '/' && !strchr(path + len + 1, '/');
 }
 
-/* Makes those of the first `count` pending changes durable that are in `directory`, or all of them
- * if that is NULL. */
-static void settle_names(struct powerless_disk *disk, const char *directory, size_t count)
+/* Makes the pending changes in `directory` durable. */
+static void settle_names(struct powerless_disk *disk, const char *directory)
 {
     size_t kept = 0;
     for (size_t i = 0; i < disk->pending_count; i++) {
         struct change *change = &disk->pending[i];
-        if (i < count && (!directory || is_in_directory(change->path, directory))) {
+        if (is_in_directory(change->path, directory)) {
             set_name(&disk->durable, change->path, change->file);
             free(change->path);
         } else {
@@ -128,13 +128,22 @@ static void settle_names(struct powerless_disk *disk, const char *directory, siz
     disk->pending_count = kept;
 }
 
-/* Makes a random prefix of the pending name changes durable, without splitting a rename. */
+/* Makes a random subset of the pending name changes durable. POSIX promises no order between
+ * changes of different names. A change is always lost if an earlier one of the same name is. */
 static void settle_some_names(struct powerless_disk *disk)
 {
-    size_t count = (size_t)powerless__random(&disk->random, disk->pending_count + 1);
-    while (count && disk->pending[count - 1].with_next)
-        count--;
-    settle_names(disk, NULL, count);
+    for (size_t i = 0; i < disk->pending_count; i++) {
+        struct change *first = &disk->pending[i];
+        i += first->with_next;
+        struct change *last = &disk->pending[i];
+        bool is_lost = powerless__random(&disk->random, 3) == 0;
+        for (const struct change *earlier = disk->pending; earlier < first; earlier++)
+            is_lost |= earlier->is_lost && (strcmp(earlier->path, first->path) == 0 ||
+                                            strcmp(earlier->path, last->path) == 0);
+        first->is_lost = last->is_lost = is_lost;
+        for (; !is_lost && first <= last; first++)
+            set_name(&disk->durable, first->path, first->file);
+    }
 }
 
 static void forget_changes(struct powerless_disk *disk)
@@ -312,7 +321,7 @@ static int do_sync_directory(struct powerless_disk *disk, const char *path)
     int error;
     if (begin(disk, POWERLESS_SYNC_DIRECTORY, &error) != GO)
         return error;
-    settle_names(disk, path, disk->pending_count);
+    settle_names(disk, path);
     return 0;
 }
 

@@ -3,7 +3,7 @@
  * tracks what is durable and what is only written.
  *
  * At a power failure, each 512-byte sector of each unsynced write survives or is lost at random,
- * but a later write to a sector never survives without the earlier ones. A random prefix of the
+ * but a later write to a sector never survives without the earlier ones. A random subset of the
  * unsynced name changes survives. An allocation counts as a write of zeros, and an unsynced
  * truncation may or may not survive. A failed sync loses writes as Linux does: they stay readable,
  * no later sync writes them, and they are gone after the next power failure.

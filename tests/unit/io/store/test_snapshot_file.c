@@ -4,12 +4,14 @@
  *
  * SEED repeats a run.
  */
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -17,6 +19,7 @@
 
 #include <isa-l/crc.h>
 
+#include "fs/io/store/disk_format.h"
 #include "fs/io/store/snapshot_file.h"
 #include "fs/io/store/snapshot_file_internal.h"
 #include "tests/lib/files.h"
@@ -520,6 +523,224 @@ static void test_reserve_grows(void)
     powerless_disk_free(disk);
 }
 
+/* Cuts the power at the `call`-th change that a second snapshot makes. With `restarts`, the daemon
+ * is killed there instead, and the power fails after the next daemon has loaded the snapshot.
+ * Returns whether the last snapshot that was reported as done, or a newer one, is left. */
+static bool survives_cut(uint64_t call, bool restarts, uint64_t seed, bool *ret_was_cut_short)
+{
+    const struct snapshot_options options = {
+        .log_bytes = 1000, .ahead_bytes = 4000, .in_process = true};
+    struct powerless_disk *disk = powerless_disk_new(seed);
+    const struct disk *calls = powerless_disk_calls(disk);
+    struct snapshot_info info = {0};
+    struct rig rig;
+    uint64_t digest, inode;
+
+    rig_open(&rig, calls, DIRECTORY, &options);
+    rig_grow(&rig, 100000, false);
+    fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "another", &inode);
+    powerless_disk_stop_at(disk, call);
+    rig_grow(&rig, 100000, false);
+    *ret_was_cut_short = powerless_disk_stopped(disk);
+    rig_close(&rig);
+    if (restarts) {
+        powerless_disk_kill(disk);
+        load(calls, DIRECTORY, &info, &digest);
+    }
+    powerless_disk_cut(disk, seed);
+    const int error = load(calls, DIRECTORY, &info, &digest);
+    powerless_disk_free(disk);
+    return !error && rig.done && info.index >= rig.done_index;
+}
+
+static void test_power_failures(void)
+{
+    unsigned lost[2] = {0};
+    bool was_cut_short = true;
+
+    for (uint64_t call = 1; was_cut_short; call++)
+        for (uint64_t seed = 1; seed <= 32; seed++)
+            lost[seed % 2] += !survives_cut(call, seed % 2, seed, &was_cut_short);
+    tap_equal(lost[false], 0, "the old snapshot stays until the new one's name is durable");
+    tap_equal(lost[true], 0, "a start keeps the old snapshot until the new one's name is durable");
+}
+
+static bool has_snapshot(struct powerless_disk *disk, uint64_t index)
+{
+    char byte;
+    return powerless_disk_peek(disk, snapshot_file__path(DIRECTORY, index, "").text, 0, &byte, 1);
+}
+
+static void test_older_snapshot_stays(void)
+{
+    static struct snapshot_file__output output;
+    const struct snapshot_options options = {.log_bytes = 1000, .in_process = true};
+    struct powerless_disk *disk = powerless_disk_new(1);
+    const struct disk *calls = powerless_disk_calls(disk);
+    struct snapshot_info info;
+    struct rig rig;
+    uint64_t digest, inode;
+
+    rig_open(&rig, calls, DIRECTORY, &options);
+    rig_grow(&rig, 100000, false);
+    const uint64_t older = rig.done_index;
+    fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "another", &inode);
+    powerless_disk_fail(disk, POWERLESS_SYNC_DIRECTORY, 1, 2, -EIO);
+    rig_grow(&rig, 100000, false);
+    tap_ok(rig.failed && has_snapshot(disk, older),
+           "the old snapshot stays if the new one's name cannot be synced");
+    const uint64_t newer = write_one(calls, rig.fixture->node, "");
+    tap_ok(load(calls, DIRECTORY, &info, &digest) == -EIO && has_snapshot(disk, older),
+           "a start that cannot sync the directory keeps the old snapshot");
+    powerless_disk_fail(disk, POWERLESS_LIST, 1, 1, -EIO);
+    tap_equal(load(calls, DIRECTORY, &info, &digest), -EIO,
+              "a directory that cannot be listed is not taken for one without a snapshot");
+    struct fresh fresh = fresh_node();
+    tap_ok(snapshot_peek(calls, DIRECTORY, fresh.node, &info, message, sizeof message) == 0 &&
+               has_snapshot(disk, older),
+           "snapshot_peek() removes nothing");
+    munmap(fresh.memory, node_size(&fixture_limits));
+
+    const struct snapshot_file__path path = snapshot_file__path(DIRECTORY, newer, "");
+    snapshot_file__write(&output, calls, path.text, rig.fixture->node, older, 1);
+    tap_ok(load(calls, DIRECTORY, &info, &digest) == -EBADMSG && has_snapshot(disk, older),
+           "a snapshot under another one's name is refused, and the old one stays");
+    snapshot_file__write(&output, calls, path.text, rig.fixture->node, newer, 0);
+    tap_equal(load(calls, DIRECTORY, &info, &digest), -EBADMSG, "a snapshot of term 0 is refused");
+
+    write_one(calls, rig.fixture->node, "");
+    const char *const later_in_listing[] = {DIRECTORY "/snapshot-0000000000000001",
+                                            DIRECTORY "/snapshot-999999999999999",
+                                            DIRECTORY "/snapshot-999999999999999999999"};
+    for (size_t i = 0; i < sizeof later_in_listing / sizeof *later_in_listing; i++)
+        calls->close(calls->context, calls->open(calls->context, later_in_listing[i], O_CREAT));
+    tap_ok(load(calls, DIRECTORY, &info, &digest) == 0 && info.index == newer,
+           "neither an older snapshot nor a name with the wrong number of digits hides the newest");
+    rig_close(&rig);
+    powerless_disk_free(disk);
+}
+
+/* Loads a snapshot with valid checksums that has one record for each letter of `recipe`:
+ *
+ *     0 to 3   the table, the root, the table's end, and Raft's members, from a new node
+ *     m        Raft's members, followed by the beginning of another field
+ *     e, E     the end of the file, with the right or a wrong count
+ *     x, X     zeros, as many as a record may have or one more */
+static int load_recipe(const char *recipe)
+{
+    static char records[4][LIMIT_SNAPSHOT_RECORD_BYTES];
+    static char frame[SNAPSHOT__FRAME_BYTES + LIMIT_SNAPSHOT_RECORD_BYTES + 1];
+    static struct snapshot_file__output output;
+    const struct snapshot_file__path path = snapshot_file__path(DIRECTORY, 1, "");
+    struct powerless_disk *disk = powerless_disk_new(1);
+    const struct disk *calls = powerless_disk_calls(disk);
+    struct fresh fresh = fresh_node();
+    struct node_cursor cursor = {0};
+    struct snapshot_info info;
+    uint64_t digest, at = SNAPSHOT__HEADER_BYTES;
+    size_t lens[4];
+
+    for (size_t i = 0; i < 4; i++)
+        lens[i] = node_save(fresh.node, &cursor, records[i]);
+    snapshot_file__write(&output, calls, path.text, fresh.node, 1, 1);
+    munmap(fresh.memory, node_size(&fixture_limits));
+    powerless_disk_peek(disk, path.text, 8, frame, 4); /* the header's checksum */
+    const int file = calls->open(calls->context, path.text, O_RDWR);
+    for (size_t i = 0; recipe[i]; i++) {
+        const bool is_end = tolower(recipe[i]) == 'e';
+        char *payload = memset(frame + SNAPSHOT__FRAME_BYTES, 0, LIMIT_SNAPSHOT_RECORD_BYTES);
+        size_t len =
+            is_end ? SNAPSHOT__COUNT_BYTES : LIMIT_SNAPSHOT_RECORD_BYTES + (recipe[i] == 'X');
+        if (is_end)
+            put64(payload, i + (recipe[i] == 'E'));
+        if (isdigit(recipe[i])) {
+            len = lens[recipe[i] - '0'];
+            memcpy(payload, records[recipe[i] - '0'], len);
+        }
+        if (recipe[i] == 'm') {
+            *(char *)mempcpy(payload, records[3], lens[3]) = 'x';
+            len = lens[3] + 1;
+        }
+        put32(frame + 4, is_end ? SNAPSHOT__END : (uint32_t)len);
+        put32(frame, crc32c(get32(frame), frame + 4, 4 + len));
+        calls->write(calls->context, file, frame, SNAPSHOT__FRAME_BYTES + len, at);
+        at += SNAPSHOT__FRAME_BYTES + len;
+    }
+    calls->truncate(calls->context, file, at);
+    calls->close(calls->context, file);
+    const int error = load(calls, DIRECTORY, &info, &digest);
+    powerless_disk_free(disk);
+    return error;
+}
+
+static void test_valid_checksums(void)
+{
+    tap_equal(load_recipe("0123e"), 0, "a snapshot with all its records is loaded: %s", message);
+    tap_equal(load_recipe("0123E"), -EBADMSG, "a snapshot with a wrong count is refused");
+    tap_equal(load_recipe("0123ee"), -EBADMSG, "a snapshot with bytes after its end is refused");
+    tap_equal(load_recipe("012e"), -EBADMSG, "a snapshot without Raft's members is refused");
+    tap_equal(load_recipe("012me"), -EBADMSG, "a snapshot with malformed members is refused");
+    tap_equal(load_recipe("013e"), -EBADMSG, "a snapshot with a part of the table is refused");
+    tap_equal(load_recipe("01223e"), -EBADMSG, "a snapshot whose table ends twice is refused");
+    tap_equal(load_recipe("0132e"), -EBADMSG, "a snapshot in the wrong order is refused");
+    tap_equal(load_recipe("01233e"), -EBADMSG, "a snapshot with two lists of members is refused");
+    tap_equal(load_recipe("0123xe"), -EBADMSG, "a snapshot with an invalid record is refused");
+    tap_ok(load_recipe("0123Xe") == -EBADMSG && strstr(message, "damaged"),
+           "a record that is too long is refused before it is read: %s", message);
+}
+
+static pid_t fork_has_no_room(void)
+{
+    pid_t pid = fork();
+    if (pid == 0) {
+        signal(SIGXFSZ, SIG_IGN);
+        setrlimit(RLIMIT_FSIZE, &(struct rlimit){100, 100});
+    }
+    return pid;
+}
+
+static struct snapshot_file__output large_output;
+
+static int write_as_if_large(void *disk, int file, const void *data, size_t len, uint64_t offset)
+{
+    large_output.synced -= SNAPSHOT__SYNC_BYTES;
+    return powerless_disk_calls(disk)->write(disk, file, data, len, offset);
+}
+
+/* Linux reports a lost write only once, so the last sync of the file would succeed. */
+static void test_early_sync_fails(void)
+{
+    struct powerless_disk *disk = powerless_disk_new(1);
+    struct disk calls = *powerless_disk_calls(disk);
+    struct fixture *fixture = busy_fixture();
+
+    calls.write = write_as_if_large;
+    powerless_disk_fail(disk, POWERLESS_SYNC, 1, 1, -EIO);
+    tap_equal(snapshot_file__write(&large_output, &calls, DIRECTORY "/large", fixture->node, 1, 1),
+              -EIO, "a large snapshot fails if a sync before its end fails");
+    fixture_close(fixture);
+    powerless_disk_free(disk);
+}
+
+static int die_in_sync(void *context, int file)
+{
+    (void)context;
+    (void)file;
+    return raise(SIGKILL);
+}
+
+static void test_killed_before_sync(const char *directory)
+{
+    struct disk disk = disk_real;
+    struct rig rig;
+
+    disk.sync = die_in_sync;
+    rig_open(&rig, &disk, directory, &(struct snapshot_options){.log_bytes = 1000});
+    rig_grow(&rig, 2000, false);
+    tap_ok(!rig.done && rig.failed, "the file of a child that dies before its sync is not used");
+    rig_close(&rig);
+}
+
 int main(void)
 {
     char directory[] = "/tmp/lockfs-snapshot-XXXXXX";
@@ -528,6 +749,10 @@ int main(void)
         return 1;
     test_round_trip();
     test_names();
+    test_early_sync_fails();
+    test_power_failures();
+    test_older_snapshot_stays();
+    test_valid_checksums();
     test_damage();
     test_writer(directory);
     test_work();
@@ -535,7 +760,9 @@ int main(void)
     test_age(UINT32_MAX, false);
     test_failures(directory, fork_fails, "no process can be made");
     test_failures(directory, fork_kills, "the child is killed");
+    test_failures(directory, fork_has_no_room, "the child writes only a part");
     test_close(directory);
+    test_killed_before_sync(directory);
     test_disk_errors();
     test_full_disk();
     test_no_reserve();

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/io/store/disk_format.h"
 #include "fs/io/store/snapshot_file.h"
 #include "fs/io/store/snapshot_file_internal.h"
 #include "tests/lib/files.h"
@@ -765,6 +766,47 @@ static void test_close(void)
     tap_ok(turns > 2, "closing after up to %u turns of the loop leaves one file or none", turns);
 }
 
+/* Returns a snapshot with valid checksums that lacks the record before Raft's members. */
+static struct sent without_end_of_table(struct sent sent)
+{
+    size_t frames[3] = {0}; /* the offsets of the last three */
+    for (size_t at = SNAPSHOT__HEADER_BYTES; get32(sent.bytes + at + 4) != SNAPSHOT__END;
+         at += SNAPSHOT__FRAME_BYTES + get32(sent.bytes + at + 4)) {
+        memmove(frames, frames + 1, 2 * sizeof *frames);
+        frames[2] = at;
+    }
+    char *members = memmove(sent.bytes + frames[1], sent.bytes + frames[2], sent.len - frames[2]);
+    char *end = members + SNAPSHOT__FRAME_BYTES + get32(members + 4);
+    sent.len -= frames[2] - frames[1];
+    put64(end + SNAPSHOT__FRAME_BYTES, get64(end + SNAPSHOT__FRAME_BYTES) - 1);
+    put32(members, crc32c(get32(sent.bytes + frames[0]), members + 4, 4 + get32(members + 4)));
+    put32(end, crc32c(get32(members), end + 4, 4 + SNAPSHOT__COUNT_BYTES));
+    return sent;
+}
+
+/* These must not replace the node's own snapshot, since the next start could not use them. */
+static void test_incomplete(void)
+{
+    static struct snapshot_file__output output;
+    struct powerless_disk *disk = powerless_disk_new(1);
+    struct sent sent = without_end_of_table(older);
+    struct server server;
+
+    open_server(&server, disk);
+    receive_all(&server, &sent);
+    tap_ok(!server.received && strstr(server.why, "missing"),
+           "a snapshot with a part of the table is refused: %s", server.why);
+    snapshot_file__write(&output, powerless_disk_calls(disk), "/sent", server.node, sent.index,
+                         sent.term);
+    sent.len = output.offset;
+    powerless_disk_peek(disk, "/sent", 0, sent.bytes, sent.len);
+    receive_all(&server, &sent);
+    tap_ok(!server.received && strstr(server.why, "no members"),
+           "a snapshot without members is refused: %s", server.why);
+    close_server(&server);
+    powerless_disk_free(disk);
+}
+
 int main(void)
 {
     const char *seed_text = getenv("SEED");
@@ -776,6 +818,7 @@ int main(void)
     test_read();
     test_many_members();
     test_receive();
+    test_incomplete();
     test_begun_anew();
     test_damage();
     test_disk_errors();

@@ -2,11 +2,14 @@
  * Tests damage to the log on disk: a torn tail is cut off, and a log with damage in the middle is
  * refused.
  */
+#include "fs/io/store/disk_format.h"
 #include "tests/lib/tap.h"
+#include "tests/lib/wal_inspect.h"
 #include "tests/lib/wal_rig.h"
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 
 #include <isa-l/crc.h>
@@ -461,6 +464,241 @@ static void test_forged_records(void)
     finish(&rig, "what looks like records without the segment's mark does not count");
 }
 
+/* Records with valid checksums that contradict each other or the snapshot */
+
+/* clang-format off */
+#define RECORD(k, n, b, i) {.kind = (k), .number = (n), .batch = (b), .index = (i), .term = 1}
+#define ENTRY(number, index) RECORD(WAL__ENTRY, number, number, index)
+#define RESET(number, index) RECORD(WAL__RESET, number, number, index)
+#define OWN(index)      .options = {.snapshot_index = (index)}
+#define RECEIVED(index) .options = {.snapshot_index = (index), .snapshot_received = true}
+
+static const struct written_log {
+    const char *label;
+    int result; /* the last entry that is recovered, or a negative errno */
+    struct wal__record records[2][3]; /* of the first two segments */
+    struct wal_options options;
+} written_logs[] = {
+    {"a log continues in the next segment", 2, .records = {{ENTRY(1, 1)}, {ENTRY(2, 2)}}},
+    {"a gap between records is refused", -EBADMSG, .records = {{ENTRY(1, 1), ENTRY(3, 2)}}},
+    {"a gap between entries is refused", -EBADMSG, .records = {{ENTRY(1, 1), ENTRY(2, 3)}}},
+    {"a record of an unknown kind ends the log", 1,
+     .records = {{ENTRY(1, 1), RECORD(99, 2, 1, 2), RECORD(WAL__ENTRY, 3, 1, 2)}}},
+    {"a record of an earlier batch ends the log", 2,
+     .records = {{ENTRY(1, 1), ENTRY(2, 2), RECORD(WAL__ENTRY, 3, 1, 3)}}},
+    {"a batch does not continue in the next segment", 1,
+     .records = {{ENTRY(1, 1)}, {RECORD(WAL__ENTRY, 2, 1, 2)}}},
+    {"a segment does not begin in the middle of a batch", 1,
+     .records = {{ENTRY(1, 1)}, {RECORD(WAL__ENTRY, 3, 2, 2)}}},
+    {"a log does not continue after a segment with a damaged end", 1,
+     .records = {{ENTRY(1, 1), ENTRY(1, 1)}, {ENTRY(2, 2)}}},
+    {"an entry may follow a reset", 6, {{RESET(1, 5), ENTRY(2, 6)}}, RECEIVED(5)},
+    {"an entry below a reset is refused", -EBADMSG, {{RESET(1, 5), ENTRY(2, 5)}}, RECEIVED(5)},
+    {"a reset to entry 0 is refused", -EBADMSG, {{RESET(1, 0)}}, RECEIVED(5)},
+    {"a reset below the last one is refused", -EBADMSG, {{RESET(1, 5), RESET(2, 4)}}, RECEIVED(5)},
+    {"a reset beyond the snapshot is refused", -EBADMSG, {{RESET(1, 6)}}, RECEIVED(5)},
+    {"a gap after a leader's snapshot is refused", -EBADMSG, {{ENTRY(1, 7)}}, RECEIVED(5)},
+    {"a log may begin with the last entry of its own snapshot", 5, {{ENTRY(1, 5)}}, OWN(5)},
+    {"a log that begins after its own snapshot is refused", -EBADMSG, {{ENTRY(1, 6)}}, OWN(5)},
+    {"a log that ends before its own snapshot is refused", -EBADMSG, {{ENTRY(1, 4)}}, OWN(5)},
+    {"a log with its own snapshot but no entry is refused", -EBADMSG, {{RESET(1, 5)}}, OWN(5)},
+};
+/* clang-format on */
+
+/* Opens and closes the log without the rig's model. Returns its last entry, or a negative errno. */
+static int last_entry(struct rig *rig, struct wal_options options)
+{
+    struct wal_found found = {0};
+    struct wal *wal = NULL;
+
+    options.segment_bytes = SMALL_SEGMENT_BYTES;
+    const int error =
+        wal_open(&rig->loop, powerless_disk_calls(rig->disk), RIG_DIRECTORY, &options,
+                 &wal_inspect_handler, &found, rig->message, sizeof rig->message, &wal);
+    wal_close(wal);
+    uv_run(&rig->loop, UV_RUN_DEFAULT);
+    return error ? error : (int)found.last;
+}
+
+static void put_record(struct rig *rig, const char *file, size_t place, struct wal__record record)
+{
+    char bytes[WAL__RECORD_BYTES_MAX];
+    powerless_disk_peek(rig->disk, file, 32, bytes, 8); /* the segment's mark */
+    wal__encode_record(&record, get64(bytes), bytes);
+    powerless_disk_poke(rig->disk, file, FIRST + place * wal__record_bytes(0), bytes,
+                        wal__record_bytes(0));
+}
+
+static void test_written_logs(void)
+{
+    for (size_t i = 0; i < sizeof written_logs / sizeof *written_logs; i++) {
+        const struct written_log *log = &written_logs[i];
+        struct rig rig;
+        start(&rig, SMALL_SEGMENT_BYTES);
+        rig_close(&rig);
+        for (size_t segment = 0; segment < 2; segment++)
+            for (size_t at = 0; at < 3 && log->records[segment][at].number; at++)
+                put_record(&rig, segment ? LOG_2 : LOG_1, at, log->records[segment][at]);
+        tap_equal(last_entry(&rig, log->options), log->result, "%s", log->label);
+        rig_free(&rig);
+    }
+}
+
+static void test_headers(void)
+{
+    struct rig rig;
+    unsigned accepted = 0;
+
+    write_three_batches(&rig);
+    char *good = save(&rig, LOG_1, FIRST);
+    for (size_t at = 0; at < 48; at++) {
+        powerless_disk_poke(rig.disk, LOG_1, at, &(char){(char)(good[at] ^ 1)}, 1);
+        accepted += last_entry(&rig, (struct wal_options){0}) != -EBADMSG;
+        restore(&rig, LOG_1, good, FIRST);
+    }
+    tap_equal(accepted, 0, "a header with any damaged byte is refused");
+    powerless_disk_poke(rig.disk, LOG_2, SUMMARY_AT, good + SUMMARY_AT,
+                        (size_t)2 * SUMMARY_COPY_BYTES);
+    expect_refused(&rig, LOG_2, 0, "the summary of another segment");
+    powerless_disk_truncate(rig.disk, LOG_1, FIRST);
+    expect_refused(&rig, LOG_1, FIRST, "a segment that has only its header");
+    free(good);
+    finish(&rig, "a header that does not match its segment is refused");
+}
+
+static void test_unreadable_log(void)
+{
+    static const enum powerless_call calls[] = {POWERLESS_LIST, POWERLESS_OPEN, POWERLESS_READ,
+                                                POWERLESS_SYNC_DIRECTORY};
+    struct rig rig;
+    unsigned ignored = 0;
+
+    write_three_batches(&rig);
+    for (size_t i = 0; i < sizeof calls / sizeof *calls; i++) {
+        const uint64_t before = powerless_disk_count(rig.disk, calls[i]);
+        last_entry(&rig, (struct wal_options){0});
+        for (uint64_t n = powerless_disk_count(rig.disk, calls[i]) - before; n > 0; n--) {
+            powerless_disk_fail(rig.disk, calls[i], n, 1, -EIO);
+            ignored += last_entry(&rig, (struct wal_options){0}) != -EIO;
+        }
+    }
+    tap_equal(ignored, 0, "a start fails if it cannot list, open, read or sync what it needs");
+    const uint64_t changes = powerless_disk_changes(rig.disk);
+    tap_ok(last_entry(&rig, (struct wal_options){.access = WAL_READ_ONLY}) == 9 &&
+               powerless_disk_changes(rig.disk) == changes,
+           "a log that is opened for reading is not changed");
+    rig_free(&rig);
+}
+
+static void test_repairs(void)
+{
+    static const char zeros[FIRST];
+    char bytes[8];
+    struct rig rig;
+
+    write_three_batches(&rig);
+    const struct disk *disk = powerless_disk_calls(rig.disk);
+    disk->close(disk->context,
+                disk->open(disk->context, RIG_DIRECTORY "/log-0000000000001.gz", O_CREAT));
+    powerless_disk_poke(rig.disk, LOG_2, FIRST, "leftover", sizeof bytes);
+    tap_equal(last_entry(&rig, (struct wal_options){0}), 9,
+              "a file with a similar name is ignored");
+    powerless_disk_peek(rig.disk, LOG_2, FIRST, bytes, sizeof bytes);
+    tap_ok(wal__is_zero(bytes, sizeof bytes), "a start erases stray bytes in an unused segment");
+    restore(&rig, LOG_2, zeros, sizeof zeros);
+    last_entry(&rig, (struct wal_options){.was_left_durable = true});
+    powerless_disk_peek(rig.disk, LOG_2, 0, bytes, sizeof bytes);
+    tap_ok(!wal__is_zero(bytes, sizeof bytes), "even a reload writes a segment's missing header");
+    rig_free(&rig);
+}
+
+static void test_record_lengths(void)
+{
+    static const struct {
+        uint64_t segment_bytes, at;
+        uint32_t length;
+    } cases[] = {{SMALL_SEGMENT_BYTES, FIRST, 0},
+                 {(uint64_t)2 * DISK_WINDOW_BYTES, FIRST, DISK_WINDOW_BYTES},
+                 {SMALL_SEGMENT_BYTES, SMALL_SEGMENT_BYTES - 512, 1000}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        char bytes[WAL__RECORD_BYTES_MAX];
+        struct rig rig;
+        start(&rig, cases[i].segment_bytes);
+        wal__encode_record(&(struct wal__record)ENTRY(1, 1), rig.wal->segments[0].mark, bytes);
+        rig_close(&rig);
+        put32(bytes + 4, cases[i].length);
+        put32(bytes, crc32c(0, bytes + 4, WAL__RECORD_HEADER_BYTES - 4));
+        powerless_disk_poke(rig.disk, LOG_1, cases[i].at, bytes, WAL__RECORD_FIXED_BYTES);
+        tap_equal(last_entry(&rig, (struct wal_options){0}), 0,
+                  "a record with the impossible length %u is ignored", cases[i].length);
+        rig_free(&rig);
+    }
+}
+
+static void damage_first_record(void *disk, uint64_t term, uint64_t vote)
+{
+    (void)term;
+    (void)vote;
+    powerless_disk_poke(disk, LOG_1, FIRST, "damage", 6);
+}
+
+static void test_lost_log(void)
+{
+    static const struct wal_handler handler = {.state = damage_first_record};
+    static const char zeros[FIRST];
+    struct rig rig;
+
+    rig_init(&rig, seed, SMALL_SEGMENT_BYTES);
+    tap_equal(
+        last_entry(&rig, (struct wal_options){.snapshot_index = 5, .snapshot_received = true}),
+        -EBADMSG, "a leader's snapshot without any log is refused, since the vote is lost");
+    rig_free(&rig);
+    write_three_batches(&rig);
+    tap_equal(wal_open(&rig.loop, powerless_disk_calls(rig.disk), RIG_DIRECTORY, NULL, &handler,
+                       rig.disk, rig.message, sizeof rig.message, &rig.wal),
+              -EBADMSG, "a record that reads differently the second time is refused");
+    restore(&rig, LOG_1, zeros, sizeof zeros);
+    tap_equal(last_entry(&rig, (struct wal_options){0}), -EBADMSG,
+              "a log whose only used segment has lost its header is not taken for an empty one");
+    rig_free(&rig);
+}
+
+static void test_unwritten_summary(void)
+{
+    static const char zeros[2 * SUMMARY_COPY_BYTES];
+    struct rig rig;
+
+    write_three_batches(&rig);
+    powerless_disk_poke(rig.disk, LOG_1, SUMMARY_AT, zeros, sizeof zeros);
+    last_entry(&rig, (struct wal_options){0});
+    powerless_disk_poke(rig.disk, LOG_1, FIRST + bytes_of(&rig, 0, 7), "damage", 6);
+    tap_ok(knows_what_was_written(&rig), "a start writes the summary that a crash has prevented");
+    powerless_disk_fail(rig.disk, POWERLESS_WRITE, 2, 1, -EIO);
+    rig_next_entry(&rig, 10);
+    rig_flush(&rig);
+    rig_run(&rig);
+    tap_equal(rig.failed_calls, 1, "a batch fails if its summary cannot be written");
+    rig_free(&rig);
+}
+
+/* A summary that is ahead of the records would make the node believe that its disk has lost data.
+ */
+static void test_kill_between_writes(void)
+{
+    struct rig rig;
+
+    start(&rig, SMALL_SEGMENT_BYTES);
+    powerless_disk_fail(rig.disk, POWERLESS_WRITE, 2, 1, -EIO);
+    rig_next_entry(&rig, 5000);
+    rig_flush(&rig);
+    rig_run(&rig);
+    rig_close(&rig);
+    tap_ok(rig_open(&rig) == 0 && wal_high_water(rig.wal).index == rig.entries_count,
+           "a batch's records are written before its summary");
+    rig_free(&rig);
+}
+
 int main(void)
 {
     seed = rig_seed();
@@ -476,6 +714,14 @@ int main(void)
     test_damage_in_the_middle();
     test_missing_and_short_files();
     test_other_version();
+    test_written_logs();
+    test_headers();
+    test_unreadable_log();
+    test_repairs();
+    test_record_lengths();
+    test_lost_log();
+    test_kill_between_writes();
+    test_unwritten_summary();
     test_forged_records();
     return tap_done();
 }

@@ -118,10 +118,57 @@ static void test_failures(enum powerless_call call, const char *name)
     rig_free(&rig);
 }
 
+/* A worker that leaves relies on this when it tells the next one that the log is durable. */
+static void test_halt(void)
+{
+    struct rig rig;
+
+    fill(&rig);
+    tap_ok(wal_is_idle(rig.wal), "a log without work is idle");
+    wal_want_room(rig.wal, wal_room(rig.wal) + (uint64_t)2 * SEGMENT_BYTES);
+    tap_ok(!wal_is_idle(rig.wal), "a log that creates a file is not idle");
+    rig_run(&rig);
+    wal_want_room(rig.wal, 0);
+    rig_state(&rig, false, 8, 3);
+    rig_flush(&rig);
+    tap_ok(!wal_is_idle(rig.wal), "a log that writes a batch is not idle");
+    rig_run(&rig);
+    wal_drop_until(rig.wal, ENTRIES - 5);
+    tap_ok(!wal_is_idle(rig.wal), "a log that drops files is not idle");
+    rig_run(&rig);
+    wal_halt(rig.wal);
+    rig_state(&rig, false, 9, 3);
+    rig_flush(&rig);
+    tap_ok(wal_is_idle(rig.wal), "a halted log begins no write");
+    rig_free(&rig);
+}
+
+/* A start needs the order of the deletions, since it refuses a log with a missing file. */
+static void test_power_failure(void)
+{
+    unsigned refused = 0;
+
+    for (uint64_t call = 1; call <= 20; call++) {
+        struct rig rig;
+        struct wal_found found;
+        fill(&rig);
+        powerless_disk_stop_at(rig.disk, call);
+        wal_drop_until(rig.wal, ENTRIES - 5);
+        rig_run(&rig);
+        rig_close(&rig);
+        powerless_disk_cut(rig.disk, call);
+        refused += look(&rig, ENTRIES - 5, &found) != 0 || found.vote != 3;
+        rig_free(&rig);
+    }
+    tap_equal(refused, 0, "a power failure at any step of a drop leaves a valid log with its vote");
+}
+
 int main(void)
 {
     rig_seed();
     test_drop();
+    test_halt();
+    test_power_failure();
     test_state_in_next_file();
     test_failures(POWERLESS_UNLINK, "a file that cannot be removed");
     test_failures(POWERLESS_SYNC_DIRECTORY, "a directory that cannot be synced");
