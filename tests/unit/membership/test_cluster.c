@@ -93,6 +93,13 @@ static void test_file(void)
     tap_equal(damaged, status.st_size, "each damaged byte is noticed");
     tap_equal(truncate(name, status.st_size - 1), 0, "the cluster file is truncated");
     tap_equal(cluster_load(directory, &after), -EBADMSG, "a truncated cluster file is noticed");
+    before.keys.count = 0;
+    cluster_store(directory, &before);
+    tap_equal(cluster_load(directory, &after), -EBADMSG, "a cluster file without a key is refused");
+    before = make(4);
+    cluster_store(directory, &before);
+    tap_equal(cluster_load(directory, &after), -EBADMSG,
+              "a cluster file whose node is not a member is refused");
     unlink(name);
     rmdir(path);
     close(directory);
@@ -119,8 +126,14 @@ static void test_most_members(void)
     before.members[0].id = LIMIT_MEMBERS + 1;
     before.keys.count = 0;
     const size_t more = cluster_encode(&before, bytes + len, sizeof bytes - len);
-    tap_ok(more && !cluster_decode((struct span){bytes, len + more}, &after),
-           "one member too many is refused");
+    tap_ok(more && !cluster_decode((struct span){bytes, len + more}, &after) &&
+               after.members_count == LIMIT_MEMBERS,
+           "one member too many is refused before it is stored");
+    pb_ostream_t stream = pb_ostream_from_buffer((pb_byte_t *)bytes + len, sizeof bytes - len);
+    tap_ok(pb_encode_tag(&stream, PB_WT_STRING, lockfs_Cluster_names_tag) &&
+               pb_encode_string(&stream, (const pb_byte_t *)"\x08", 1) &&
+               !cluster_decode((struct span){bytes, len + stream.bytes_written}, &after),
+           "a malformed name of a member is refused");
 }
 
 /* Of two fields with one number the later one counts. */

@@ -515,7 +515,7 @@ static void test_file(void)
     memset(long_line, 'a', sizeof long_line - 1);
     /* NOLINTNEXTLINE(bugprone-not-null-terminated-result): the line goes on behind it */
     memcpy(long_line, "ttl 20\ndata /", strlen("ttl 20\ndata /"));
-    refused_file(long_line, 2, "too long");
+    refused_file(long_line, 2, "this line is too long");
 
     refused("--config /nowhere/conf /m", "--config: No such file or directory: /nowhere/conf");
     snprintf(line, sizeof line, "--config %s /m", base);

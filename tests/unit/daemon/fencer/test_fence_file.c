@@ -15,6 +15,7 @@
 
 #include "fs/base/inode_numbers.h"
 #include "fs/daemon/fencer/fence_file.h"
+#include "fs/io/mount/process.h"
 #include "fs/io/os/compat.h"
 #include "fs/io/proc/proc.h"
 #include "tests/lib/tap.h"
@@ -25,6 +26,25 @@ static struct fence_file *writer;
 static struct fence_table *table;
 static struct fence_table *loaded;
 static int directory;
+static uint8_t boot;
+static uint64_t pid_namespace;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier): the linker calls these instead of the real ones */
+__typeof__(process_boot_id) __wrap_process_boot_id;
+__typeof__(process_namespace_inode) __wrap_process_namespace_inode;
+
+int __wrap_process_boot_id(uint8_t ret_id[BOOT_ID_BYTES])
+{
+    memset(ret_id, boot, BOOT_ID_BYTES);
+    return 0;
+}
+
+uint64_t __wrap_process_namespace_inode(uint32_t pid)
+{
+    (void)pid;
+    return pid_namespace;
+}
+/* NOLINTEND(bugprone-reserved-identifier) */
 
 static void must(bool is_done)
 {
@@ -271,7 +291,49 @@ static void test_reused_device(void)
     shown_ino = ino_fake(inode, 1);
     load_from(directory);
     tap_equal(loaded_fence(), 0, "a saved claim is dropped if that file shows a fake number");
+    table->device = UINT64_MAX;
+    save_and_load();
+    tap_equal(loaded_fence(), 55, "a saved claim on another device is kept");
+    table->device = status.st_dev;
+    fence_table_put(table, ROW, &(struct fence){.id = 56, .kind = FENCE_LOCKFILE, .inode = inode});
+    fence_table_put(table, ROW + 1, &(struct fence){.id = 57, .kind = FENCE_OPEN_FILE});
+    save_and_load();
+    tap_equal(loaded_fence(), 56, "a saved lockfile with those numbers is kept");
     close(file);
+}
+
+static void test_other_boot(void)
+{
+    put_fence(17);
+    fence_table_put_file(table, ROW, &(struct fence_open_file){.handle = 1});
+    save_and_load();
+    must(loaded_fence() && loaded->files_end > ROW);
+    boot++;
+    load_from(directory);
+    tap_ok(!loaded_fence() && loaded->files_end <= ROW, "the file of an earlier boot stops nobody");
+    boot--;
+    pid_namespace++;
+    load_from(directory);
+    tap_ok(!loaded_fence(), "the file of another PID namespace stops nobody");
+    pid_namespace--;
+}
+
+static void test_damaged_header(void)
+{
+    enum { ROWS_END_AT = 56 };
+    const uint32_t too_many = FENCE_TABLE_ROWS + 1;
+    const int file = openat(directory, "holders", O_WRONLY | O_CLOEXEC);
+
+    table->device = 1;
+    save_and_load();
+    must(pwrite(file, &too_many, sizeof too_many, ROWS_END_AT) == sizeof too_many);
+    load_from(directory);
+    tap_ok(!loaded->device, "a file with more rows than the table is ignored");
+    save_and_load();
+    must(loaded->device && ftruncate(file, ROWS_END_AT + sizeof too_many) == 0 && close(file) == 0);
+    load_from(directory);
+    tap_ok(!loaded->device, "a file with a part of its header is ignored");
+    must(fence_file_remove(directory) == 0);
 }
 
 int main(void)
@@ -286,6 +348,8 @@ int main(void)
     test_late_pauses();
     test_foreign_file();
     test_failures();
+    test_damaged_header();
+    test_other_boot();
     test_ring();
     test_cost();
     test_reused_device();

@@ -2,7 +2,13 @@
  * Tests how the data directory is created, locked and identified, and that unsuitable directories
  * are refused.
  */
+#include "fs/io/os/compat.h"
+#include "fs/io/os/machine.h"
+#include "fs/io/store/cluster_file.h"
 #include "fs/io/store/data_dir.h"
+#include "fs/io/store/disk.h"
+#include "fs/io/store/disk_format.h"
+#include "fs/wire/format.h"
 #include "tests/lib/files.h"
 #include "tests/lib/tap.h"
 
@@ -11,12 +17,47 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 static char scratch[] = "/tmp/test_data_dir.XXXXXX";
 static char message[512];
+
+/* The next four functions take the place of the real ones, so that a test can choose their results.
+ */
+static struct machine machine = {.name = "test", .id = "1", .id_lasts = true, .boot = "boot"};
+static const char *removed_before_flock;
+static int filesystem_type = EXT4_SUPER_MAGIC;
+
+struct machine machine_identify(void)
+{
+    return machine;
+}
+
+bool machine_may_share(const char *path)
+{
+    (void)path;
+    return filesystem_type != EXT4_SUPER_MAGIC;
+}
+
+int flock(int file, int operation)
+{
+    if (removed_before_flock)
+        unlink(removed_before_flock);
+    removed_before_flock = NULL;
+    return (int)syscall(SYS_flock, file, operation);
+}
+
+int fstatfs(int file, struct statfs *ret_status)
+{
+    (void)file;
+    *ret_status = (struct statfs){.f_type = filesystem_type};
+    return 0;
+}
 
 static const char *in_scratch(const char *name)
 {
@@ -211,6 +252,10 @@ static void test_not_fit(void)
     struct data_dir data_dir;
     int error = data_dir_open(name, NULL, message, sizeof message, &data_dir);
     tap_equal(error, -ENAMETOOLONG, "an overlong name is refused");
+    memset(stpcpy(name, in_scratch("missing")), '/', PATH_MAX);
+    name[PATH_MAX - NAME_MAX] = '\0';
+    tap_equal(data_dir_open(name, NULL, message, sizeof message, &data_dir), -ENAMETOOLONG,
+              "a path that leaves no room for the names of its files is refused");
     mkdir(in_scratch("shared"), 0700);
     chmod(in_scratch("shared"), 0770);
     expect_refused("shared", -EPERM, "770", "a directory that others can write to");
@@ -400,6 +445,160 @@ static void test_old_data(enum old_data old_data, const char *what)
     remove_directory(&data_dir, "old");
 }
 
+static void test_unsuitable_files(void)
+{
+    struct data_dir data_dir = must_open("odd");
+    struct data_dir peeked;
+    char text[MACHINE_TAGS_BYTES];
+
+    data_dir_peek(in_scratch("odd"), message, sizeof message, &peeked);
+    tap_ok(peeked.is_in_use, "data_dir_peek() sees that a directory is locked");
+    data_dir_close(&peeked);
+    write_file("odd/tags", "0000abcd\nrubbish");
+    data_dir_read_tags(&data_dir, false, text);
+    tap_ok(strcmp(text, "0000abcd") == 0, "the tags end at the first invalid character");
+    cluster_store(data_dir.directory, &(struct cluster){.id = 1, .format = format_oldest - 1});
+    data_dir_close(&data_dir);
+    expect_refused("odd", -EPROTO, "cannot be used", "data of an earlier format");
+    unlink(in_scratch("odd/cluster"));
+    chmod(in_scratch("odd"), 0702);
+    expect_refused("odd", -EPERM, "702", "a directory that everybody can write to");
+    chmod(in_scratch("odd"), 0700);
+
+    char zero[64] = "lockfs-data 1 0000000000000000";
+    sprintf(zero + strlen(zero), " %08x\n", crc32c(0, zero, strlen(zero)));
+    write_file("odd/identity", zero);
+    expect_refused("odd", -EBADMSG, "damaged", "an identity of 0 with a valid checksum");
+    write_file("odd/replacing", "");
+    tap_equal(data_dir_open(in_scratch("odd"), "no", message, sizeof message, &data_dir), -EBADMSG,
+              "a daemon that may not begin anew does not replace a damaged identity");
+    int error = unlink(in_scratch("odd/identity")) || symlink("tags", in_scratch("odd/identity"));
+    expect_refused("odd", -ELOOP, "cannot be read", "a symbolic link as the file 'identity'");
+    error |= unlink(in_scratch("odd/lock")) || symlink("tags", in_scratch("odd/lock"));
+    assert(!error);
+    expect_refused("odd", -ELOOP, "cannot be written", "a symbolic link as the file 'lock'");
+    tap_equal(disk_real.open(NULL, in_scratch("odd/lock"), O_RDWR), -ELOOP,
+              "a symbolic link is not opened as a segment or snapshot");
+    remove_directory(&data_dir, "odd");
+
+    mkdir(in_scratch("odd"), 0700);
+    write_file("odd/mine", "");
+    write_file("odd/unserved", "");
+    tap_ok(try_open("odd", &data_dir) == -ENOTEMPTY &&
+               data_dir_begin_replacing(in_scratch("odd"), message, sizeof message) == -ENOTEMPTY &&
+               files_count(in_scratch("odd"), "[lmru]*") == 2 &&
+               files_count(in_scratch("odd"), "unserved"),
+           "neither a start nor a restore changes a directory with foreign files");
+    write_file("odd/identity", "");
+    expect_refused("odd", -ENOTEMPTY, "mine", "foreign files beside a cluster that never served");
+    write_file("odd/snapshot-0000000000000001", "");
+    expect_refused("odd", -EBADMSG, "missing", "a snapshot without an identity");
+    remove_directory(&data_dir, "odd");
+}
+
+static void test_live_restart(void)
+{
+    struct data_dir data_dir = must_open("live");
+    const int lock = dup(data_dir.lock_file);
+
+    data_dir_set_unserved(&data_dir, true);
+    data_dir_close(&data_dir);
+    tap_equal(data_dir_inherit(in_scratch("live"), lock, message, sizeof message, &data_dir), 0,
+              "a live restart inherits the lock, and never discards the data");
+    data_dir_close(&data_dir);
+    unlink(in_scratch("live/lock"));
+    write_file("live/lock", "");
+    tap_equal(data_dir_inherit(in_scratch("live"), lock, message, sizeof message, &data_dir),
+              -ESTALE, "a live restart refuses a directory with another file 'lock'");
+    close(lock);
+    remove_directory(&data_dir, "live");
+}
+
+static void test_copies(void)
+{
+    struct data_dir data_dir = must_open("moved");
+    struct stat status;
+    char text[200];
+
+    read_file("moved/identity", text, sizeof text);
+    stat(in_scratch("moved/identity"), &status);
+    usleep(30 * 1000); /* the filesystem's clock must advance */
+    write_file("moved/copy", text);
+    utimensat(data_dir.directory, "copy", (struct timespec[]){status.st_atim, status.st_mtim}, 0);
+    renameat(data_dir.directory, "copy", data_dir.directory, "identity");
+    data_dir_close(&data_dir);
+    tap_ok(is_taken_for_clone("moved"), "a copy that preserves modification times is recognized");
+    unlink(in_scratch("moved/original"));
+    is_taken_for_clone("moved");
+    machine.id[0]++;
+    tap_ok(is_taken_for_clone("moved"), "the same files under another machine ID are a copy");
+    write_file("moved/original", "");
+    is_taken_for_clone("moved");
+    tap_ok(is_taken_for_clone("moved"), "a start does not turn a copy into an original");
+    remove_directory(&data_dir, "moved");
+}
+
+/* Like attempt(), for a join with a join token. */
+static int join(const struct data_dir *data_dir, uint64_t join_token, unsigned char drawn)
+{
+    struct join_attempt offered = {.cluster = 1, .join_token = join_token, .secret = {drawn}};
+    const int error = data_dir_resume_join(data_dir, &offered);
+    return error ? error : offered.secret[0];
+}
+
+static void test_joins(void)
+{
+    struct data_dir data_dir = must_open("joins");
+
+    write_file("joins/log-0000000000000001", "");
+    tap_equal(data_dir_begin_join(&data_dir, in_scratch("joins"), message, sizeof message),
+              -EBADMSG, "a directory with a log does not join unless it is marked");
+    data_dir.is_replacing = true;
+    mkdirat(data_dir.directory, "cluster.new", 0700);
+    tap_equal(data_dir_begin_join(&data_dir, in_scratch("joins"), message, sizeof message), -EISDIR,
+              "a join does not begin if the file 'cluster' could not be stored");
+    join(&data_dir, 1, 1);
+    tap_equal(join(&data_dir, 1, 2), 1, "a forced join repeats the stored attempt");
+    tap_equal(join(&data_dir, 2, 3), 3, "an attempt with another join token is not repeated");
+    tap_ok(truncate(in_scratch("joins/joining"), sizeof(struct join_attempt) - 1) == 0 &&
+               join(&data_dir, 2, 4) == 4,
+           "a truncated attempt is not repeated");
+    data_dir.is_of_other_machine = true;
+    tap_equal(join(&data_dir, 2, 5), 5, "the attempt of another machine is not repeated");
+    data_dir.is_of_other_machine = data_dir.is_replacing = false;
+    tap_equal(join(&data_dir, 2, 6), 6, "a join that is not forced repeats no attempt");
+    attempt(&data_dir, 3, 1);
+    machine.id_lasts = false;
+    tap_equal(attempt(&data_dir, 3, 2), 2,
+              "a machine without an ID does not repeat the replacement of one with an ID");
+    machine.id_lasts = true;
+    remove_directory(&data_dir, "joins");
+}
+
+static void test_network_filesystem(void)
+{
+    struct data_dir data_dir = must_open("remote");
+
+    tap_ok(data_dir.file_inode, "a lock on a local filesystem proves that the last daemon is dead");
+    data_dir_close(&data_dir);
+    filesystem_type = 0x6969; /* NFS */
+    data_dir = must_open("remote");
+    tap_ok(!data_dir.file_inode, "a lock on NFS does not prove that the last daemon is dead");
+    remove_directory(&data_dir, "remote");
+}
+
+static void test_lock_removed_meanwhile(void)
+{
+    char path[512];
+
+    removed_before_flock = strcpy(path, in_scratch("raced/lock"));
+    struct data_dir data_dir = must_open("raced");
+    removed_before_flock = NULL;
+    tap_equal(access(path, F_OK), 0,
+              "a file 'lock' that is removed before it is locked is created again");
+    remove_directory(&data_dir, "raced");
+}
+
 int main(void)
 {
     if (!mkdtemp(scratch))
@@ -407,10 +606,16 @@ int main(void)
     test_make();
     test_written_over();
     test_lock();
+    test_lock_removed_meanwhile();
     test_identity();
     test_not_new();
     test_tags();
     test_attempts();
+    test_unsuitable_files();
+    test_live_restart();
+    test_copies();
+    test_joins();
+    test_network_filesystem();
     test_old_data(OLD_DATA_REPLACED, "a replacement");
     test_old_data(OLD_DATA_DELETED, "a rejoin");
     test_old_data(OLD_DATA_SET_ASIDE, "a join elsewhere");
