@@ -174,6 +174,8 @@ static void test_damage(void)
         }
     }
     tap_equal(accepted, 0, "no backup with one wrong bit is restored");
+    strcpy(text + len - 1, "0\n");
+    tap_ok(!restores(text), "a checksum with a further digit is refused");
     for (size_t i = len; i-- > 0;) {
         text[i] = '\0';
         accepted += restores(text);
@@ -433,9 +435,94 @@ static void test_quarantine_of_files(void)
     free(table);
 }
 
+/* Lines that are wrong although the checksum is right, as after an edit by hand */
+
+enum verdict { RESTORED, LEFT_OUT, REFUSED };
+
+/* Restores a valid backup in which the first `from` is replaced by `to`. */
+static enum verdict restore_edited(const char *from, const char *to)
+{
+    static const char valid[] = "lockfs-backup 1\n"
+                                "time 1\n"
+                                "settings 9000 0 0 0 0 0 0\n"
+                                "lock /a 755 0 0 1 5000 close 300\n"
+                                "lock /files 755 0 0 0 0 never 0\n"
+                                "file /files/f plain 644 7 7 0\n"
+                                "data 1234\n"
+                                "manual /a name 5 0 0 0 0 node holder reason\n"
+                                "job /job 0 0 0 0 0 0 0 0 0 0 0 :1h :UTC\n"
+                                "token 9\n";
+    static char text[sizeof valid + LIMIT_PATH_BYTES];
+    const char *at = strstr(valid, from);
+    struct table_fixture *fixture = table_fixture_open();
+    struct backup_restoring restoring = {0};
+    bool is_valid = true;
+
+    snprintf(text, sizeof text, "%.*s%s%s", (int)(at - valid), valid, to, at + strlen(from));
+    for (struct span line = {text, 0}; is_valid && *line.data; line.data += line.len) {
+        line.len = strcspn(line.data, "\n") + 1;
+        is_valid = backup_restore(fixture->table, &restoring, line);
+    }
+    table_fixture_close(fixture);
+    return !is_valid ? REFUSED : restoring.left_out ? LEFT_OUT : RESTORED;
+}
+
+static void test_edited_lines(void)
+{
+    static const struct {
+        const char *from, *to;
+        enum verdict verdict;
+    } edits[] = {
+        {"backup 1", "backup 0", REFUSED},
+        {"backup 1", "backup 2", REFUSED},
+        {"time 1", "time x", REFUSED},
+        {"time 1", "time 1 1", REFUSED},
+        {"time 1", "time 9223372036854775808", REFUSED},
+        {"time 1", "lockfs-backup 1\ntime 1", REFUSED},
+        {"settings 9000 0 0 0 0 0 0", "lock /b 755 0 0 1 0 close 0", REFUSED},
+        {"9000", "4000000000", REFUSED},
+        {"9000 0 0 0 0 0 0", "9000 0 0 0 0 0 0 a/b", REFUSED},
+        {"/a", "a", REFUSED},
+        {"/a", "", REFUSED},
+        {"/a", "//a", LEFT_OUT},
+        {"755", "10000000000000000000000755", REFUSED},
+        {"755", "758", REFUSED},
+        {"755", "75-", REFUSED},
+        {"755", "17777", REFUSED},
+        {"755", "", REFUSED},
+        {"5000", "4000000000", LEFT_OUT},
+        {"300", "4000000000", LEFT_OUT},
+        {"plain", "directory", LEFT_OUT},
+        {"1234", "12\\x", REFUSED},
+        {"name", "", REFUSED},
+        {"name", "a/b", REFUSED},
+        {"name 5", "name 0", REFUSED},
+        {"node", "", REFUSED},
+        {"node", "no\\000de", REFUSED},
+        {"holder", "", REFUSED},
+        {"holder", "\\001", REFUSED},
+        {"reason", "\\001", REFUSED},
+        {":1h", "1h", REFUSED},
+        {":1h", "", REFUSED},
+        {"token 9", "token 4", REFUSED},
+    };
+    char path[LIMIT_JOB_PATH_BYTES + 2] = "/";
+
+    tap_equal(restore_edited("", ""), RESTORED, "the backup is restored without an edit");
+    for (size_t i = 0; i < sizeof edits / sizeof *edits; i++)
+        tap_equal(restore_edited(edits[i].from, edits[i].to), edits[i].verdict,
+                  "a line with '%.*s' in place of '%s' is %s", (int)strcspn(edits[i].to, "\n"),
+                  edits[i].to, edits[i].from, edits[i].verdict == REFUSED ? "refused" : "left out");
+    memset(path + 1, 'x', LIMIT_NAME_BYTES + 1);
+    tap_equal(restore_edited("/a", path), LEFT_OUT, "a lock with too long a name is left out");
+    memset(path + 1, 'x', LIMIT_JOB_PATH_BYTES);
+    tap_equal(restore_edited("/job", path), REFUSED, "a job with too long a path is refused");
+}
+
 int main(void)
 {
     test_same();
+    test_edited_lines();
     test_damage();
     test_pieces();
     test_mixed_moments();
