@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests what keeps working while disks hang, and what the nodes report. Preloaded libraries block the syncs."""
 
+import glob
 import os
 import signal
 import time
@@ -136,8 +137,72 @@ def reload_without_syncs():
         os.unlink(hang_flag(node.number))
 
 
+def waits_for_disk(node, event, label):
+    """Checks that `event` happens only after the node's flag is removed."""
+    was_early = t.comes_true(event, 1.5)
+    os.unlink(hang_flag(node.number))
+    t.ok(not was_early and t.comes_true(event), label)
+
+
+def lone_node(*options):
+    return s.SingleNode(*options, environment=dict(t.preload("block_fsync"), LOCKFS_TEST_FLAG=hang_flag(1))).start()
+
+
+def replace_worker(node, number):
+    """Sends a signal to the worker. Returns a function that says whether the next one serves."""
+    before = s.worker_starts(node)
+    s.send(node, node.worker(), number)
+    return lambda: s.worker_starts(node) > before
+
+
+def unsynced_names():
+    """A worker relies on the names in its data directory only if it has synced them, or the previous worker has."""
+    node = lone_node()
+    c.touch(hang_flag(1))
+    waits_for_disk(node, replace_worker(node, signal.SIGKILL), "the worker after a crash syncs before it serves")
+
+    c.touch(hang_flag(1))
+    node.put("ttl 17\n", ".lockfs", "settings")
+    waits_for_disk(node, replace_worker(node, signal.SIGUSR2), "a reload waits until the file `cluster` is durable")
+
+    t.wait_until(lambda: t.outcome(os.mkdir, node.data + "/cluster.new") is None)
+    node.put("ttl 18\n", ".lockfs", "settings")
+    t.wait_until(lambda: "Is a directory" in node.log())
+    c.touch(hang_flag(1))
+    waits_for_disk(node, replace_worker(node, signal.SIGUSR2),
+                   "the worker after a failed write of the file `cluster` syncs before it serves")
+
+
+def reload_after_rename(kind, snapshot_log_bytes):
+    """The worker has renamed a new file, and hangs in the sync of the directory."""
+    def names():
+        return glob.glob("%s/%s-*[0-9]" % (node.data, kind))
+
+    def grows():
+        agent.shell("head -c 500000 /dev/zero >" + node.path("data"))
+        return names() != before
+
+    node = lone_node("--snapshot-log-bytes", str(snapshot_log_bytes))
+    agent, before = node.agent(), names()
+    # Writes of the file `cluster` now fail at once. If one hung, it would delay the reload too.
+    t.wait_until(lambda: t.outcome(os.mkdir, node.data + "/cluster.new") is None)
+    c.touch(hang_flag(1))
+    t.wait_until(grows, 60 * t.SLOW)
+    replace_worker(node, signal.SIGUSR2)
+    waits_for_disk(node, lambda: "leaving the mount" in node.log(), "a reload waits until a new %s file is durable" % kind)
+
+
+def unsynced_snapshot():
+    reload_after_rename("snapshot", 1 << 18)
+
+
+def unsynced_segment():
+    reload_after_rename("log", 1 << 30)
+
+
 def test():
-    t.separately(restart_in_outage, slow_files, hung_log, hung_holder, reload_without_syncs)
+    t.separately(restart_in_outage, slow_files, hung_log, hung_holder, reload_without_syncs, unsynced_names,
+                 unsynced_snapshot, unsynced_segment)
 
 
 t.main(test)

@@ -116,6 +116,17 @@ def not_removed():
     nodes[0].kill()
 
 
+def removal_not_stored():
+    """A node that cannot write its file `cluster` must still remember that it has lost its id."""
+    first, node = voters()[:2]
+    node.start("--name", "gone", "--join", first.start().new_join_token())
+    t.wait_until(lambda: t.outcome(os.mkdir, node.data + "/cluster.new") is None)
+    t.wait_until(lambda: first.member("remove", "--force", "gone")[0] == 0)
+    node.wait()
+    t.same(t.cat(node.data + "/original"), "", "a node that cannot record its removal marks its data as a copy")
+    first.stop()
+
+
 def fill(directory):
     fd = os.open(os.path.join(directory, "junk"), os.O_CREAT | os.O_WRONLY)
     t.outcome(lambda: [os.write(fd, b"x" * 4096) for _ in range(1 << 20)])
@@ -165,6 +176,7 @@ def test():
     emptied()
     not_on_the_disk()
     tries_again()
+    removal_not_stored()
     not_removed()
 
 

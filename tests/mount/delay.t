@@ -220,11 +220,31 @@ def drained(node):
     a.kill()
 
 
+def released_before_unmount():
+    """The daemon ends while one release waits for the disk, and another one for that release."""
+    flag = t.base() + "/disk-hangs"
+    node = t.Node(environment=dict(t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=flag)).start()
+    path = make(node, "released", LONG, limit="2")
+    a = t.Agent()
+    fds = [a.acquire(path + name) for name in ("/x", "/y")]
+    t.put(flag, "", t.PLAIN)
+    for fd in fds:
+        a.close(fd)
+        time.sleep(0.3)  # so that the releases do not share a batch
+    t.run(["umount", "-lc", node.mount])
+    time.sleep(0.5)  # the daemon gets time to skip the second batch
+    os.unlink(flag)
+    node.wait()
+    node.start()
+    t.same(delays(path), [], "claims that were released just before an unmount leave no delay")
+
+
 def test():
     node = t.Node("--drain-timeout", "1").start()
     for part in (clean, refusals, granted_when_over, counted_anew, by_name, semaphore, drained):
         t.note(part.__name__)
         part(node)
+    released_before_unmount()
 
 
 t.main(test)
