@@ -67,6 +67,8 @@ static bool lose_missing_in_doubt(struct requests *requests)
     bool is_any_left = false;
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
+        if (handle->state == HANDLE_FREE)
+            continue;
         if (local__losses_of(requests, handle).ended && local__is_in_doubt(requests, handle) &&
             has_lost_claim(requests, handle))
             inflight__handle_lose(requests, handle);

@@ -194,7 +194,7 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 /* Whether the handle has an O_EXCL claim for which no UNLINK has been proposed. */
 static bool can_be_unlinked(const struct handle *handle)
 {
-    return handle->create.token && !handle->unlink_seq;
+    return handle->type == HANDLE_FILE && handle->create.token && !handle->unlink_seq;
 }
 
 static bool has_created(const struct requests *requests, const struct handle_summary *summary)

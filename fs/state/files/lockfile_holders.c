@@ -87,7 +87,7 @@ void lock_table__put_holder(struct lock_table *table, const struct holder *from)
 
 void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
 {
-    const struct holder *holder = holder_at(table, slot);
+    struct holder *holder = holder_at(table, slot);
     if (!slot)
         return;
     index_remove(&table->holders_by_id, hash_number(holder->id), slot);
@@ -100,6 +100,7 @@ void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
     else
         index_remove(&table->losers_by_path, loss_hash(table, holder->node, holder->path), slot);
     lock_table__refund(table, holder->charged_user, POOL_HOLDERS, 1);
+    holder->fence.key = 0; /* lock_table_walk_fences() also visits free slots */
     slab_give(&table->holders, slot);
 }
 

@@ -444,6 +444,26 @@ static uint64_t begin_nested(uint32_t ttl_ms)
     return holder_of(inner).fence_key;
 }
 
+static bool is_walked(uint64_t key)
+{
+    uint64_t found;
+    for (uint32_t cursor = 0; lock_table_walk_fences(root.fixture->table, &cursor, &found);)
+        if (found == key)
+            return true;
+    return false;
+}
+
+static void test_walk(void)
+{
+    const uint64_t key = begin_nested(ROOT_TTL_MS);
+    root.skips_snapshots = true; /* a restored table has no freed slots */
+    tap_ok(is_walked(key), "a walk of the fences finds the key of a holder");
+    report_as(inner, ENDING_EXITED);
+    report_as(outer, ENDING_KILLED);
+    tap_ok(!is_walked(key), "a walk of the fences omits the key of a dropped holder");
+    root.skips_snapshots = false;
+}
+
 static void test_nested(void)
 {
     uint64_t key = begin_nested(ROOT_TTL_MS);
@@ -530,6 +550,7 @@ int main(void)
     test_limit();
     test_fenced_losers_stay();
     test_revocation();
+    test_walk();
     test_nested();
     test_removed_member();
     test_room_aside();
