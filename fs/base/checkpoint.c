@@ -68,6 +68,9 @@ struct checkpoint_array {
     uint32_t number;
     const char *copies; /* the array's copy in the image; NULL before the first commit */
     size_t item_bytes;
+#if HAS_ASAN
+    const struct slab *slab; /* NULL if the array is not a slab */
+#endif
 };
 
 struct checkpoint {
@@ -181,6 +184,9 @@ void checkpoint_add_slab(struct checkpoint *checkpoint, const char *name, struct
     assert(!members || (members->offset == 0 && members->bytes >= sizeof slab->free_head));
     slab->checkpointed = checkpoint_add_array(checkpoint, name, slab->items, slab->item_bytes,
                                               slab->capacity + 1, members);
+#if HAS_ASAN
+    slab->checkpointed->slab = slab;
+#endif
     CHECKPOINT_VALUE(checkpoint, name, slab, used);
     CHECKPOINT_VALUE(checkpoint, name, slab, touched);
     CHECKPOINT_VALUE(checkpoint, name, slab, free_head);
@@ -356,6 +362,22 @@ static void put_item(struct checkpoint *checkpoint, uint32_t array, uint32_t ite
         put_words(checkpoint, at, from, bytes / 8);
 }
 
+/* A free item is copied too, because it contains a link of the free list and its tombstone. */
+static void put_used_or_free_item(struct checkpoint *checkpoint, uint32_t array, uint32_t item)
+{
+#if HAS_ASAN
+    const struct slab *slab = checkpoint->arrays[array].slab;
+    if (slab && item <= slab->capacity &&
+        HAS_POISON(item_at(checkpoint, array, item), slab->item_bytes)) {
+        UNPOISON(item_at(checkpoint, array, item), slab->item_bytes);
+        put_item(checkpoint, array, item);
+        slab_poison(slab, item, item);
+        return;
+    }
+#endif
+    put_item(checkpoint, array, item);
+}
+
 static uint64_t get_value(const void *at, size_t bytes)
 {
     uint32_t half;
@@ -390,7 +412,7 @@ void checkpoint_commit(struct checkpoint *checkpoint, struct checkpoint_image *i
         if (value != image->words[VALUES_AT + i])
             put(checkpoint, VALUES_AT + i, value);
     }
-    take_marked(checkpoint, put_item);
+    take_marked(checkpoint, put_used_or_free_item);
     if (checkpoint->sum != image->words[SUM_AT])
         put(checkpoint, SUM_AT, checkpoint->sum);
     /* Emptying the undo log is the commit point. */
@@ -483,6 +505,7 @@ uint64_t checkpoint_peek(const struct checkpoint_image *image, const char *scope
 
 static void clear_item(struct checkpoint *checkpoint, uint32_t array, uint32_t item)
 {
+    UNPOISON(item_at(checkpoint, array, item), checkpoint->arrays[array].item_bytes);
     memset(item_at(checkpoint, array, item), 0, item_bytes_of(&checkpoint->layout, array));
 }
 
@@ -512,11 +535,24 @@ static void load_array(struct checkpoint *checkpoint, const struct checkpoint_im
         if (is_zero(from, item_bytes_of(layout, array)))
             continue;
         char *to = item_at(checkpoint, own_array, item);
+        UNPOISON(to, checkpoint->arrays[own_array].item_bytes);
         for (uint32_t i = 0; i < count; i++)
             memcpy(to + copies[i].to, from + copies[i].from, copies[i].bytes);
         checkpoint_mark(&checkpoint->arrays[own_array], item);
     }
 }
+
+#if HAS_ASAN
+/* The image does not record what was poisoned, so this derives it from a slab's free list. */
+static void poison_free_items(const struct slab *slab)
+{
+    UNPOISON(slab->items, ((size_t)slab->touched + 1) * slab->item_bytes);
+    for (uint32_t slot = slab->free_head, next; slot; slot = next) {
+        memcpy(&next, slab->items + (size_t)slot * slab->item_bytes, sizeof next);
+        slab_poison(slab, slot, slot);
+    }
+}
+#endif
 
 void checkpoint_load(struct checkpoint *checkpoint, const struct checkpoint_image *image)
 {
@@ -530,4 +566,9 @@ void checkpoint_load(struct checkpoint *checkpoint, const struct checkpoint_imag
     }
     for (uint32_t array = 0; array < image->layout.arrays_count; array++)
         load_array(checkpoint, image, array);
+#if HAS_ASAN
+    for (uint32_t array = 0; array < checkpoint->layout.arrays_count; array++)
+        if (checkpoint->arrays[array].slab)
+            poison_free_items(checkpoint->arrays[array].slab);
+#endif
 }

@@ -5,6 +5,8 @@
  * All memory is carved out of one block at startup by the `_layout` functions. Objects refer to
  * each other by slot number (a uint32_t, where 0 means none) rather than by pointer, so the same
  * events produce the same bytes on every node.
+ *
+ * Under ASan, free slots and a gap after each table are poisoned, so that an access is reported.
  */
 #ifndef FS_BASE_MEMORY_H
 #define FS_BASE_MEMORY_H
@@ -12,6 +14,7 @@
 #include <stdbool.h>
 
 #include "hash.h"
+#include "raft/poison.h"
 #include "span.h"
 
 /* A bump allocator. If `base` is NULL, it only adds up sizes. A layout function therefore runs
@@ -40,6 +43,9 @@ struct slab {
     uint32_t used;
     uint32_t touched; /* the highest slot ever used; memory beyond it was never written */
     uint32_t free_head;
+#if HAS_ASAN
+    size_t tombstone_at, tombstone_bytes;
+#endif
 };
 
 void slab_layout(struct slab *slab, struct arena *arena, size_t item_bytes, uint32_t capacity);
@@ -47,6 +53,33 @@ void slab_layout(struct slab *slab, struct arena *arena, size_t item_bytes, uint
 /* Allocates a zeroed item and returns its slot, or 0 if the slab is full. slab_give() frees it. */
 uint32_t slab_take(struct slab *slab);
 void slab_give(struct slab *slab, uint32_t slot);
+
+/*
+ * A free item must not be accessed. The exception is its tombstone: the members from `first` to
+ * `last`, from which a scan of all slots can tell that the item is free. Call SLAB_TOMBSTONE()
+ * after slab_layout() if the items have one. Note that slab_give() overwrites the first four bytes.
+ *
+ * slab_poison() poisons the items from `first` to `last`, except for their tombstones. It is for
+ * code that frees items without slab_give().
+ */
+#if HAS_ASAN
+#define SLAB_TOMBSTONE(slab, type, first, last)                                                    \
+    ((slab)->tombstone_at = offsetof(type, first),                                                 \
+     (slab)->tombstone_bytes =                                                                     \
+         offsetof(type, last) + sizeof(((type *)0)->last) - offsetof(type, first))
+static inline void slab_poison(const struct slab *slab, uint32_t first, uint32_t last)
+{
+    for (uint32_t slot = first; slot <= last && slot <= slab->capacity; slot++) {
+        const char *item = slab->items + (size_t)slot * slab->item_bytes;
+        POISON(item, slab->item_bytes);
+        UNPOISON(item + slab->tombstone_at, slab->tombstone_bytes);
+    }
+}
+#else
+#define SLAB_TOMBSTONE(slab, type, first, last)                                                    \
+    ((void)(offsetof(type, first) + offsetof(type, last)))
+#define slab_poison(slab, first, last) ((void)(slab))
+#endif
 
 static inline void *slab_at(const struct slab *slab, uint32_t slot)
 {

@@ -28,6 +28,7 @@ void quota_layout(struct quota *quota, struct arena *arena, uint32_t capacity)
 {
     quota->capacity = capacity;
     slab_layout(&quota->users, arena, sizeof(struct user), LIMIT_USERS);
+    SLAB_TOMBSTONE(&quota->users, struct user, used, used);
     index_layout(&quota->by_uid, arena, &quota->users, offsetof(struct user, by_uid));
 }
 
@@ -110,6 +111,7 @@ void quota_give(struct quota *quota, uint32_t uid, uint32_t count)
 void quota_clear(struct quota *quota)
 {
     index_clear(&quota->by_uid);
+    slab_poison(&quota->users, 1, quota->users.touched);
     quota->users.used = quota->users.touched = quota->users.free_head = 0;
     quota->used = quota->used_by_root = quota->used_by_crowd = 0;
 }

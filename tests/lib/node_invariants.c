@@ -14,6 +14,7 @@
 #include "fs/node/node_internal.h"
 #include "fs/node/requests/requests_internal.h"
 #include "fs/node/session/session_internal.h"
+#include "unchecked.h"
 
 /* Calls are skipped as needed to examine at most this many records per call on average. */
 enum { RECORDS_PER_CALL = 128 };
@@ -78,7 +79,7 @@ static bool *find_used(struct audit *audit, const struct slab *slab)
     memset(is_used + 1, true, slab->touched);
     for (; slot && slot <= slab->touched && is_used[slot]; used--) {
         is_used[slot] = false;
-        memcpy(&slot, peek(slab, slot), sizeof slot);
+        unchecked_copy(&slot, peek(slab, slot), sizeof slot);
     }
     REQUIRE(!slot && used == slab->used);
     return is_used;
@@ -153,8 +154,11 @@ static void check_summary(struct audit *audit, uint32_t slot, const struct handl
     const struct handle_summary summary = summary_of(audit, slot);
     if (summary.flags & SUMMARY_CHANGED)
         return;
-    REQUIRE(summary.ttl_ms == (local__handle_holds(handle) ? handle->ttl_ms : 0));
+    const bool is_free = handle->state == HANDLE_FREE;
+    REQUIRE(summary.ttl_ms == (!is_free && local__handle_holds(handle) ? handle->ttl_ms : 0));
     REQUIRE(summary.covered_ttl_ms == summary.ttl_ms || summary.due_ms);
+    if (is_free)
+        return;
     REQUIRE(!handle->commands || summary.flags & SUMMARY_BUSY);
     REQUIRE(!handle_is_lost(handle) || summary.flags & SUMMARY_LOST);
     REQUIRE(!handle->create.token || summary.flags & SUMMARY_CREATED);
@@ -472,6 +476,8 @@ static void check_inodes(struct audit *audit)
         const struct inode_uses *uses = &audit->inodes[slot];
         REQUIRE(audit->is_inode[slot] == (inode->lookups || inode->pins));
         REQUIRE(inode->pins == uses->pins);
+        if (!audit->is_inode[slot])
+            continue;
         REQUIRE(inode->opens == uses->opens && inode->writers == uses->writers);
         REQUIRE(inode->fcntl_requests == uses->fcntl_requests);
         REQUIRE(inode->waits_proposed == uses->waits_proposed);

@@ -11,6 +11,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "unchecked.h"
+
 long violations;
 
 const struct raft_event start_event = {.type = RAFT_EVENT_START};
@@ -254,15 +256,17 @@ size_t lone_records_reported(const struct lone *lone)
 bool lone_is_refused(struct lone *lone, struct raft_event event, enum raft_error error)
 {
     void *before = malloc(raft_size());
+    void *after = malloc(raft_size());
     bool same;
     enum raft_error got;
 
-    memcpy(before, lone->memory, raft_size());
+    unchecked_copy(before, lone->memory, raft_size());
     got = lone_step(lone, event);
-    same = memcmp(before, lone->memory, raft_size()) == 0;
+    same = memcmp(before, unchecked_copy(after, lone->memory, raft_size()), raft_size()) == 0;
     if (got != error)
         tap_note("got: %s", raft_error_text(got));
     free(before);
+    free(after);
     return got == error && same;
 }
 

@@ -12,11 +12,22 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "fs/io/os/shadow.h"
+#include "raft/poison.h"
+#include "unchecked.h"
+
 struct rewindable {
     char *memory;
     char *saved; /* original content of each changed page, at the same offset */
     size_t bytes;
     struct rewindable *next;
+    /* Under ASan, the poison is rewound too. The first and the last page of the shadow also
+     * describe other memory, so our parts of them are copied instead of protected. */
+    struct rewindable *shadow;
+    struct edge {
+        char *at, *saved;
+        size_t bytes;
+    } edges[2];
     size_t changed_count;
     size_t changed[]; /* offsets of the changed pages */
 };
@@ -40,7 +51,7 @@ static void save_page(int number, siginfo_t *info, void *context)
         const size_t offset = ((uintptr_t)info->si_addr - (uintptr_t)it->memory) & -page_bytes;
         if (offset >= it->bytes)
             continue;
-        memcpy(it->saved + offset, it->memory + offset, page_bytes);
+        unchecked_copy(it->saved + offset, it->memory + offset, page_bytes);
         it->changed[it->changed_count++] = offset;
         if (mprotect(it->memory + offset, page_bytes, PROT_READ | PROT_WRITE) != 0)
             abort();
@@ -51,7 +62,7 @@ static void save_page(int number, siginfo_t *info, void *context)
     sigaction(number, &former_action, NULL);
 }
 
-struct rewindable *rewindable_begin(void *memory, size_t bytes)
+static struct rewindable *protect(void *memory, size_t bytes)
 {
     if (!first) {
         const struct sigaction action = {.sa_sigaction = save_page,
@@ -69,10 +80,30 @@ struct rewindable *rewindable_begin(void *memory, size_t bytes)
     return it;
 }
 
+struct rewindable *rewindable_begin(void *memory, size_t bytes)
+{
+    struct rewindable *it = protect(memory, bytes);
+#if HAS_ASAN
+    char *start = shadow_of(memory), *end = shadow_of((char *)memory + bytes);
+    const size_t all = (size_t)(end - start), to_next = -(uintptr_t)start % page_bytes;
+    const size_t head = to_next < all ? to_next : all, tail = (all - head) % page_bytes;
+    it->edges[0] = (struct edge){start, unchecked_copy(malloc(head), start, head), head};
+    it->edges[1] = (struct edge){end - tail, unchecked_copy(malloc(tail), end - tail, tail), tail};
+    if (head + tail < all)
+        it->shadow = protect(start + head, all - head - tail);
+#endif
+    return it;
+}
+
 void rewindable_rewind(const struct rewindable *rewindable)
 {
+    if (rewindable->shadow)
+        rewindable_rewind(rewindable->shadow);
+    for (const struct edge *edge = rewindable->edges; edge < rewindable->edges + 2; edge++)
+        if (edge->bytes)
+            unchecked_copy(edge->at, edge->saved, edge->bytes);
     for (size_t i = 0; i < rewindable->changed_count; i++) {
         const size_t offset = rewindable->changed[i];
-        memcpy(rewindable->memory + offset, rewindable->saved + offset, page_bytes);
+        unchecked_copy(rewindable->memory + offset, rewindable->saved + offset, page_bytes);
     }
 }

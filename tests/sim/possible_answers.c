@@ -404,6 +404,8 @@ void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum qu
     if (requests->handles.touched > requests->handles.capacity ||
         requests->readers.touched > requests->readers.capacity)
         return;
+    UNPOISON(spare_item(&requests->handles), sizeof(struct handle));
+    UNPOISON(spare_item(&requests->readers), sizeof(struct reader));
     inquiry->subject = subject;
     inquiry->questions = questions;
     /* The kernel can only ask about inodes that exist in the node's own table. */

@@ -24,6 +24,7 @@ void local__announcements_layout(struct announcements *all, struct arena *arena,
 {
     slab_layout(&all->files, arena, sizeof(struct watchable),
                 limits->inodes < LIMIT_WATCHABLE_FILES ? limits->inodes : LIMIT_WATCHABLE_FILES);
+    SLAB_TOMBSTONE(&all->files, struct watchable, number, number);
     index_layout(&all->by_number, arena, &all->files, offsetof(struct watchable, by_number));
 }
 

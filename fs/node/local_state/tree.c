@@ -14,6 +14,7 @@ enum {
 void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes)
 {
     slab_layout(&tree->inodes, arena, sizeof(struct kernel_inode), inodes);
+    SLAB_TOMBSTONE(&tree->inodes, struct kernel_inode, lookups, pins);
     chunks_layout(&tree->chunks, arena, CHUNK_DATA_BYTES, (uint64_t)inodes * CHUNKS_OF_INODE);
     index_layout(&tree->by_key, arena, &tree->inodes, offsetof(struct kernel_inode, by_key));
     index_layout(&tree->by_ino, arena, &tree->inodes, offsetof(struct kernel_inode, by_ino));

@@ -65,6 +65,7 @@ static uint32_t add_page(struct history *history, const struct history_place *pl
     struct history_source *source = source_at(history, owner);
     const uint32_t slot = slab_take(&history->pages);
     assert(owner && slot);
+    UNPOISON(history_bytes_at(history, slot), LIMIT_HISTORY_PAGE_BYTES);
     *history_page_at(history, slot) =
         (struct history_page){.day = day, .place = *place, .source = owner};
     list_append(&history->pages, in_lane, &source->lanes[place->lane].pages, slot);
@@ -100,6 +101,7 @@ static void drop_page(struct history *history, uint32_t slot)
         slab_give(&history->sources, page->source);
     }
     slab_give(&history->pages, slot);
+    POISON(history_bytes_at(history, slot), LIMIT_HISTORY_PAGE_BYTES);
 }
 
 /* Dropping pages when the history is full */

@@ -8,8 +8,10 @@
 #include "fs/wire/command_codec.h"
 #include "fs/wire/session_codec.h"
 #include "interleavings.h"
+#include "raft/poison.h"
 #include "tests/lib/node_cluster_disk.h"
 #include "tests/lib/node_inspect.h"
+#include "tests/lib/unchecked.h"
 
 enum {
     AWAY_MS = 10 * NODES_ELECTION_MS,
@@ -266,7 +268,8 @@ struct image {
 static struct image save_image(const struct nodes *nodes)
 {
     const struct nodes_server *server = nodes_at(nodes, N);
-    struct image image = {.memory = nodes__copy_bytes(server->memory, node_size(&nodes->limits)),
+    const size_t bytes = node_size(&nodes->limits);
+    struct image image = {.memory = unchecked_copy(malloc(bytes), server->memory, bytes),
                           .write = server->write};
     nodes__log_copy(&image.log, &server->log);
     return image;
@@ -275,6 +278,7 @@ static struct image save_image(const struct nodes *nodes)
 static void revert(struct nodes *nodes, struct image *image)
 {
     struct nodes_server *server = nodes_at(nodes, N);
+    UNPOISON(server->memory, node_size(&nodes->limits)); /* other slots are free in the image */
     memcpy(server->memory, image->memory, node_size(&nodes->limits));
     nodes__log_copy(&server->log, &image->log);
     nodes__log_copy(&server->durable, &image->log);

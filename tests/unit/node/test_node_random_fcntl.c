@@ -160,6 +160,8 @@ static void check_counts(void)
         fail("claims %u %u, open %u %u", node->session->claims_reported, claims, open,
              node->requests->open_files.used);
     for (int dir = 0; dir < DIRS; dir++) {
+        if (!tree_inode(&node->requests->tree, dirs[dir]))
+            continue; /* the kernel does not know the directory at present */
         slot = tree_slot(dirs[dir]);
         check_inode(slot);
         uint64_t lock = tree_at(&node->requests->tree, slot)->lock;
