@@ -260,26 +260,6 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
     keep_replacement(requests, handle, &claim, REPLACED_NONE);
 }
 
-/* Drops the records of the fcntl claims that the new claim `by` has replaced in a conversion. The
- * lock table normally tells the node that such claims have ended, but not when it is restored from
- * a snapshot. */
-static void forget_replaced(struct requests *requests, uint32_t inode, const struct claim_view *by)
-{
-    struct claim_view view;
-    for (uint32_t slot = local__next_fcntl(requests, inode, by->owner, 0), next; slot;
-         slot = next) {
-        const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        next = local__next_fcntl(requests, inode, by->owner, slot);
-        if (record->token < by->since || record->start < by->range_start ||
-            record->end > by->range_end ||
-            lock_table_find_token(requests->table, record->token, &view))
-            continue;
-        struct handle *handle = local__handle(requests, record->handle);
-        local__forget_fcntl(requests, handle, slot);
-        local__handle_changed(requests, handle);
-    }
-}
-
 void inflight__keep_conversions(struct requests *requests)
 {
     struct claim_view claim = {.token = 0};
@@ -287,10 +267,8 @@ void inflight__keep_conversions(struct requests *requests)
                                     session_incarnation(requests->session), claim.token, &claim)) {
         struct handle *handle = given_up_by(requests, &claim);
         if (handle && (!handle_is_lost(handle) || may_be_withheld(requests, handle)) &&
-            local__knew_replaced(requests, handle, claim.owner, claim.token)) {
+            local__knew_replaced(requests, handle, claim.owner, claim.token))
             keep_given_up(requests, handle, &claim);
-            forget_replaced(requests, handle->inode, &claim);
-        }
     }
 }
 

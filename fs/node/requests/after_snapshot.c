@@ -141,9 +141,8 @@ static void check_handles(struct requests *requests)
     }
 }
 
-static enum replaced_claims end(struct requests *requests, struct handle *handle,
-                                enum claim_kind kind, uint64_t token, uint64_t owner,
-                                enum effect_cause cause, const struct initiator *by)
+static void end(struct requests *requests, struct handle *handle, enum claim_kind kind,
+                uint64_t token, uint64_t owner, enum effect_cause cause, const struct initiator *by)
 {
     struct effect effect = {.type = EFFECT_ENDED,
                             .cause = cause,
@@ -152,44 +151,78 @@ static enum replaced_claims end(struct requests *requests, struct handle *handle
                             .owner = owner,
                             .handle = handle->number,
                             .process = handle->opener};
-    return is_missing(requests, token) ? inflight__claim_ended(requests, handle, &effect, by)
-                                       : REPLACED_NONE;
+    if (is_missing(requests, token))
+        inflight__claim_ended(requests, handle, &effect, by);
 }
 
-/* Drops an owner's reported fcntl claims that overlap a range, have a token of at least `since`,
- * and are no longer in the table. Unless the owner has lost a lock, this is left to
- * end_superseded(). */
-static enum replaced_claims end_ranges(struct requests *requests, uint32_t inode, uint64_t owner,
-                                       uint64_t first, uint64_t last, uint64_t since,
-                                       enum effect_cause cause)
+/* Returns the highest token of the reported fcntl claims. Every skipped grant has a higher one. */
+static uint64_t last_known_token(const struct requests *requests)
 {
-    enum replaced_claims replaced = REPLACED_NONE;
+    uint64_t known = 0;
+    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+        const struct handle *handle = local__handle_at(requests, slot);
+        if (handle->state == HANDLE_FREE)
+            continue;
+        EACH_FCNTL_RECORD (record, requests, handle)
+            if (record->token > known)
+                known = record->token;
+    }
+    return known;
+}
+
+/* Whether an fcntl claim is missing because its owner ended it. If the owner has lost some lock
+ * on the file, the evidence is a newer claim than `known` that has taken over some of the bytes. A
+ * request alone is no evidence, because `lockfs break --dead` may have ended the claim. */
+static bool is_superseded(const struct requests *requests, const struct fcntl_record *record,
+                          uint64_t known)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, record->inode);
+    const struct span name = TREE_NAME(&requests->tree, inode);
+    struct claim_view claim;
+    uint64_t last;
+    if (!is_missing(requests, record->token))
+        return false;
+    if (has_kept(requests, record))
+        return true;
+    for (uint64_t next = record->start;
+         lock_table_next_held(requests->table, requests->step->config.id, record->owner,
+                              inode->lock, name, next, record->end, &claim, &last);
+         next = last + 1) {
+        if (claim.token > known && claim.since <= record->token)
+            return true;
+        if (last >= record->end)
+            break;
+    }
+    return false;
+}
+
+/* Drops the missing fcntl claims that overlap an unlock, unless end_superseded() will do that. */
+static void end_unlocked(struct requests *requests, uint32_t inode, const struct command *unlock,
+                         uint64_t known)
+{
+    const uint64_t owner = unlock->claim.owner;
     for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         slot = local__next_fcntl(requests, inode, owner, slot);
-        if (record->token < since || !ranges_overlap(record->start, record->end, first, last) ||
-            has_kept(requests, record))
-            continue;
-        const enum replaced_claims ended =
+        if (ranges_overlap(record->start, record->end, unlock->claim.range_start,
+                           unlock->claim.range_end) &&
+            !is_superseded(requests, record, known))
             end(requests, local__handle(requests, record->handle), CLAIM_FCNTL, record->token,
-                owner, cause, INITIATOR_UNKNOWN);
-        if (ended > replaced)
-            replaced = ended;
+                owner, CAUSE_RELEASED, INITIATOR_UNKNOWN);
     }
-    return replaced;
 }
 
 /* Drops the fcntl claims that their owners have converted or unlocked. A snapshot does not say
  * which command has ended a claim, and several new claims may have its bytes. Its record must
  * therefore stay until all requests are settled, to show that the owner relies on those bytes. */
-static void end_superseded(struct requests *requests)
+static void end_superseded(struct requests *requests, uint64_t known)
 {
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         struct handle *handle = local__handle_at(requests, slot);
         if (!local__losses_of(requests, handle).ended)
             continue;
         EACH_FCNTL_RECORD (record, requests, handle)
-            if (has_kept(requests, record))
+            if (is_superseded(requests, record, known))
                 end(requests, handle, CLAIM_FCNTL, record->token, record->owner, CAUSE_CONVERTED,
                     INITIATOR_UNKNOWN);
     }
@@ -209,8 +242,8 @@ static void end_unlinked(struct requests *requests, const struct command *unlink
 
 /* Drops the claims that a skipped command of this node has ended. They count as released, not as
  * lost. */
-static enum replaced_claims end_by(struct requests *requests, const struct command *command,
-                                   const struct command_result *result)
+static void end_by(struct requests *requests, const struct command *command,
+                   const struct command_result *result, uint64_t known)
 {
     const bool unlocks = command->type == COMMAND_UNLOCK;
     const enum effect_cause cause = unlocks ? CAUSE_RELEASED : CAUSE_CONVERTED;
@@ -218,19 +251,17 @@ static enum replaced_claims end_by(struct requests *requests, const struct comma
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
         end_unlinked(requests, command);
-    if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE))
-        return REPLACED_NONE;
+    if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE) || result->already_held)
+        return;
     if (command->claim.kind == CLAIM_FLOCK && (unlocks || command->claim.mode == CLAIM_EXCLUSIVE))
         end(requests, handle, CLAIM_FLOCK, handle->flock.token, 0, cause, INITIATOR_UNKNOWN);
-    if (command->claim.kind != CLAIM_FCNTL)
-        return REPLACED_NONE;
-    return end_ranges(requests, handle->inode, command->claim.owner, command->claim.range_start,
-                      command->claim.range_end, 0, cause);
+    if (command->claim.kind == CLAIM_FCNTL && unlocks)
+        end_unlocked(requests, handle->inode, command, known);
 }
 
 /* Processes this node's skipped commands in order, up to sequence number `last`, using the results
  * that the lock table has stored for them. */
-static void take_results(struct requests *requests, uint64_t last)
+static void take_results(struct requests *requests, uint64_t last, uint64_t known)
 {
     struct command command;
     struct command_result result;
@@ -244,27 +275,15 @@ static void take_results(struct requests *requests, uint64_t last)
         }
         session_get_command(requests->session, seq, &command);
         session_command_applied(requests->session, &command);
-        const enum replaced_claims replaced = end_by(requests, &command, &result);
+        end_by(requests, &command, &result, known);
         /* A claim that was granted and has ended since is treated as if it had not been granted. */
         if (command.type == COMMAND_ACQUIRE && !result.error && !result.queued &&
             !result.already_held &&
             !lock_table_find_claim(requests->table, requests->step->config.id, command.handle, seq,
                                    &view))
             result.error = command.claim.kind == CLAIM_CREATE ? -ETIMEDOUT : -ESTALE;
-        requests__applied(requests, &command, &result, replaced);
+        requests__applied(requests, &command, &result, REPLACED_NONE);
     }
-}
-
-/* Drops the fcntl claims that a conversion has replaced. They do not count as lost, because their
- * owner has held the bytes throughout. */
-static enum replaced_claims end_converted(struct requests *requests, const struct request *request,
-                                          const struct handle *handle,
-                                          const struct claim_view *claim)
-{
-    if (claim->kind != CLAIM_FCNTL)
-        return REPLACED_NONE;
-    return end_ranges(requests, handle->inode, claim->owner, request->range_start,
-                      request->range_end, claim->since, CAUSE_CONVERTED);
 }
 
 /* Looks up the waiting requests in the new lock table, and records the outcome in each request's
@@ -298,8 +317,7 @@ static void check_wait(struct requests *requests, struct request *request)
                                .kind = view.kind,
                                .seq = request->seq,
                                .converted = view.since < view.token};
-        const enum replaced_claims replaced = end_converted(requests, request, handle, &view);
-        inflight__settle_request(requests, handle, request, &claim, 0, replaced);
+        inflight__settle_request(requests, handle, request, &claim, 0, REPLACED_NONE);
     } else if (token != STILL_WAITS) {
         inflight__schedule_retry(requests, request);
     }
@@ -402,15 +420,16 @@ bool requests_reconcile(struct requests *requests)
         leave_fences_of_upgraded(requests);
         return false;
     }
+    const uint64_t known = last_known_token(requests);
     if (lose_missing_in_doubt(requests))
         lose_shrunk_in_doubt(requests);
     inflight__keep_conversions(requests);
-    take_results(requests, session.seq);
+    take_results(requests, session.seq, known);
     /* Look for cancelled conversions again, because take_results() cancels more waiters if the node
      * is shutting down. */
     inflight__keep_conversions(requests);
     check_waits(requests);
-    end_superseded(requests);
+    end_superseded(requests, known);
     check_handles(requests);
     return true;
 }

@@ -31,7 +31,7 @@ static uint32_t ask(const struct nodes_file *file, enum node_flock how, bool wai
                                          .inode = file->inode,
                                          .handle = file->handle,
                                          .fcntl = {how, wait, 1, start, end}};
-    const uint32_t slot = nodes_ask(nodes, file->at, request, file == &own ? HOLDER : OTHER);
+    const uint32_t slot = nodes_ask(nodes, file->at, request, file->at == N ? HOLDER : OTHER);
     nodes_run(nodes, 50);
     return slot;
 }
@@ -141,6 +141,16 @@ static void test_draining(enum history history, bool by_snapshot, bool is_fenced
     check_still_holds(is_fenced ? "draining" : "draining without fences", history, by_snapshot);
 }
 
+static void ask_for_signal(const struct nodes_file *file)
+{
+    const struct node_request on_loss = {.op = NODE_OP_IOC_ON_LOSS,
+                                         .inode = file->inode,
+                                         .handle = file->handle,
+                                         .signal = {.number = SIGNAL}};
+    tap_equal(nodes_answer(nodes, N, nodes_ask(nodes, N, on_loss, HOLDER)), 0,
+              "the holder asks for a signal");
+}
+
 /* A holder that has asked for a signal is not fenced, but its grants also wait while other holders
  * are being paused. */
 static void test_signalled(bool by_snapshot, bool is_interrupted)
@@ -149,12 +159,7 @@ static void test_signalled(bool by_snapshot, bool is_interrupted)
     convert_unseen(AT_ONCE);
     nodes_lose(nodes, 0, N, NODES_RENEWED);
     nodes_run_until(nodes, is_paused, NULL, NODES_TTL_MS);
-    const struct node_request on_loss = {.op = NODE_OP_IOC_ON_LOSS,
-                                         .inode = own.inode,
-                                         .handle = own.handle,
-                                         .signal = {.number = SIGNAL}};
-    tap_equal(nodes_answer(nodes, N, nodes_ask(nodes, N, on_loss, HOLDER)), 0,
-              "the holder asks for a signal");
+    ask_for_signal(&own);
     catch_up(by_snapshot);
     if (is_interrupted) {
         interrupt();
@@ -167,6 +172,125 @@ static void test_signalled(bool by_snapshot, bool is_interrupted)
     nodes_close(nodes);
 }
 
+static uint64_t token_of(const struct nodes_file *file)
+{
+    uint64_t token = 0;
+    nodes_token(nodes, file, &token);
+    return token;
+}
+
+/* Locks other bytes through a second descriptor, which has a shorter TTL and is not fenced. */
+static uint64_t lock_other_bytes(void)
+{
+    const uint32_t ttl_ms = NODES_TTL_MS / 2;
+    struct nodes_file second;
+    nodes_open_file(nodes, N, "l", "data", HOLDER, &second);
+    const struct node_request set_ttl = {.op = NODE_OP_IOC_TTL,
+                                         .inode = second.inode,
+                                         .handle = second.handle,
+                                         .structure = {(const char *)&ttl_ms, sizeof ttl_ms}};
+    nodes_ask(nodes, N, set_ttl, HOLDER);
+    ask_for_signal(&second);
+    set(&second, NODE_FLOCK_SHARED, 20, 29);
+    return token_of(&second);
+}
+
+static void test_after_other_loss(enum history history, bool by_snapshot, bool is_interrupted_first)
+{
+    begin(true);
+    const uint64_t token = lock_other_bytes();
+    nodes_lose(nodes, 0, N, NODES_RENEWED);
+    convert_unseen(history);
+    nodes_ask_force(nodes, &other, token);
+    nodes_run_until(nodes, is_paused, NULL, NODES_TTL_MS);
+    tap_equal(nodes_at(nodes, N)->losses, 1, "the second descriptor loses its lock");
+    nodes_at(nodes, N)->losses = 0;
+    if (is_interrupted_first)
+        interrupt();
+    catch_up(by_snapshot);
+    tap_ok(is_paused(nodes, NULL), "after another loss, it stays paused after %s, snapshot: %d",
+           histories[history], by_snapshot);
+    interrupt();
+    check_still_holds("after another loss", history, by_snapshot);
+}
+
+/* `lockfs break --dead` ends a claim although its lease lasts. */
+static void check_killed_by_break(uint64_t token, const char *what, bool by_snapshot)
+{
+    const struct node_request dead = {
+        .op = NODE_OP_IOC_DEAD, .inode = other.inode, .handle = other.handle, .force = {token}};
+    nodes_ask_force(nodes, &other, token);
+    nodes_run(nodes, LATER_MS);
+    tap_equal(nodes_wait(nodes, C, nodes_ask(nodes, C, dead, OTHER), NODES_TIMEOUT_MS), 0,
+              "the node is declared dead");
+    catch_up(by_snapshot);
+    tap_equal(nodes_verdict(nodes, N, HOLDER), FENCE_KILL, "%s hides no loss, snapshot: %d", what,
+              by_snapshot);
+    nodes_close(nodes);
+}
+
+static void test_declared_dead(enum history history, const char *what, bool by_snapshot)
+{
+    begin(true);
+    const uint64_t token = token_of(&own);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    if (history != AT_ONCE)
+        set(&other, NODE_FLOCK_SHARED, 0, 9);
+    ask(&own, history == ALREADY_HELD ? NODE_FLOCK_SHARED : NODE_FLOCK_EXCLUSIVE,
+        history != REFUSED, 0, 9);
+    check_killed_by_break(token + (history == AT_ONCE), what, by_snapshot);
+}
+
+static void begin_with_flock(void)
+{
+    begin(true);
+    set(&own, NODE_FLOCK_UNLOCK, 0, 9);
+    nodes_flock(nodes, &own, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+}
+
+static void test_flock_declared_dead(enum node_flock how, bool by_snapshot)
+{
+    begin_with_flock();
+    const uint64_t token = token_of(&own);
+    nodes_ask_flock(nodes, &own, how, true, HOLDER);
+    nodes_run(nodes, LATER_MS);
+    check_killed_by_break(token, how == NODE_FLOCK_SHARED ? "a downgrade" : "the same flock again",
+                          by_snapshot);
+}
+
+static void test_flock_downgrade(bool by_snapshot)
+{
+    begin_with_flock();
+    earlier = NODE_NO_SLOT;
+    last = nodes_ask_flock(nodes, &own, NODE_FLOCK_SHARED, true, HOLDER);
+    nodes_lose(nodes, 0, N, NODES_RENEWED);
+    nodes_run_until(nodes, is_paused, NULL, NODES_TTL_MS);
+    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
+    nodes_run(nodes, NODES_TTL_MS);
+    catch_up(by_snapshot);
+    interrupt();
+    tap_ok(is_paused(nodes, NULL), "a flock's holder stays paused, snapshot: %d", by_snapshot);
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, NODES_TTL_MS / 2);
+    tap_equal(nodes_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, false, OTHER), -EAGAIN,
+              "an interrupted downgrade leaves the flock");
+    nodes_close(nodes);
+}
+
+/* The new claim inherits the longer TTL, so recording it early does not end the holder's lease. */
+static void test_shorter_ttl(bool by_snapshot)
+{
+    begin(false);
+    tap_equal(nodes_set(nodes, A, "l", ".ttl", "5s"), 0, "the TTL is halved");
+    nodes_run(nodes, NODES_TTL_MS / 10);
+    convert_unseen(AT_ONCE);
+    nodes_lose(nodes, 0, N, NODES_RENEWED);
+    nodes_run(nodes, NODES_TTL_MS / 2);
+    catch_up(by_snapshot);
+    check_still_holds("with a shorter TTL", AT_ONCE, by_snapshot);
+}
+
 int main(void)
 {
     for (int by_snapshot = 0; by_snapshot < 2; by_snapshot++) {
@@ -174,7 +298,17 @@ int main(void)
             test_paused(history, by_snapshot);
             test_draining(history, by_snapshot, false);
             test_draining(history, by_snapshot, true);
+            test_after_other_loss(history, by_snapshot, false);
+            test_after_other_loss(history, by_snapshot, true);
         }
+        test_declared_dead(AT_ONCE, "an upgrade", by_snapshot);
+        test_declared_dead(QUEUED, "a waiting upgrade", by_snapshot);
+        test_declared_dead(REFUSED, "a refused upgrade", by_snapshot);
+        test_declared_dead(ALREADY_HELD, "the same lock again", by_snapshot);
+        test_flock_declared_dead(NODE_FLOCK_SHARED, by_snapshot);
+        test_flock_declared_dead(NODE_FLOCK_EXCLUSIVE, by_snapshot);
+        test_flock_downgrade(by_snapshot);
+        test_shorter_ttl(by_snapshot);
         test_signalled(by_snapshot, false);
         test_signalled(by_snapshot, true);
     }
