@@ -291,7 +291,8 @@ bool local__knew_replaced(const struct requests *requests, const struct handle *
         return false;
     for (uint32_t slot = 0; (slot = local__next_fcntl(requests, handle->inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        if (ranges_overlap(record->start, record->end, view.range_start, view.range_end))
+        if (record->token >= view.since &&
+            ranges_overlap(record->start, record->end, view.range_start, view.range_end))
             return true;
     }
     return false;

@@ -197,9 +197,10 @@ static bool is_superseded(const struct requests *requests, const struct fcntl_re
 }
 
 /* Drops the missing fcntl claims that overlap an unlock, unless end_superseded() will do that. */
-static void end_unlocked(struct requests *requests, uint32_t inode, const struct command *unlock,
-                         uint64_t known)
+static void end_unlocked(struct requests *requests, const struct command *unlock, uint64_t known)
 {
+    /* The UNLOCK for a close names no handle. */
+    const uint32_t inode = tree_find_name(&requests->tree, unlock->lock, unlock->name);
     const uint64_t owner = unlock->claim.owner;
     for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
@@ -251,12 +252,12 @@ static void end_by(struct requests *requests, const struct command *command,
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
         end_unlinked(requests, command);
+    if (unlocks && command->claim.kind == CLAIM_FCNTL)
+        end_unlocked(requests, command, known);
     if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE) || result->already_held)
         return;
     if (command->claim.kind == CLAIM_FLOCK && (unlocks || command->claim.mode == CLAIM_EXCLUSIVE))
         end(requests, handle, CLAIM_FLOCK, handle->flock.token, 0, cause, INITIATOR_UNKNOWN);
-    if (command->claim.kind == CLAIM_FCNTL && unlocks)
-        end_unlocked(requests, handle->inode, command, known);
 }
 
 /* Processes this node's skipped commands in order, up to sequence number `last`, using the results

@@ -291,6 +291,49 @@ static void test_shorter_ttl(bool by_snapshot)
     check_still_holds("with a shorter TTL", AT_ONCE, by_snapshot);
 }
 
+/* One thread closes a descriptor while another thread's lock is being granted. The close releases
+ * that lock, which is no loss. */
+static void test_closed_meanwhile(bool by_snapshot)
+{
+    begin(true);
+    struct nodes_file second;
+    nodes_open_file(nodes, N, "l", "data", HOLDER, &second);
+    const struct node_request flush = {
+        .op = NODE_OP_FLUSH, .inode = second.inode, .handle = second.handle, .fcntl.owner = 1};
+    nodes_hold(nodes, 0, N, NODES_ENTRIES);
+    last = ask(&own, NODE_FLOCK_EXCLUSIVE, true, 0, 9);
+    nodes_hold(nodes, N, 0, NODES_COMMANDS);
+    nodes_ask(nodes, N, flush, HOLDER);
+    nodes_let_go(nodes, 0, N, NODES_ENTRIES);
+    tap_equal(nodes_wait(nodes, N, last, LATER_MS), 0, "the lock is granted before the close");
+    nodes_let_go_all(nodes);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    nodes_run(nodes, LATER_MS);
+    catch_up(by_snapshot);
+    tap_ok(!nodes_at(nodes, N)->losses && !nodes_fence(nodes, N, HOLDER)->id,
+           "the close leaves no loss and no fence, snapshot: %d", by_snapshot);
+    nodes_close(nodes);
+}
+
+/* An owner that has unlocked everything relies on nothing that its later requests convert. */
+static void test_unlocked_first(bool by_snapshot)
+{
+    begin(true);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES | NODES_RENEWED);
+    ask(&own, NODE_FLOCK_UNLOCK, false, 0, 9);
+    earlier = ask(&own, NODE_FLOCK_SHARED, true, 0, 4);
+    last = ask(&own, NODE_FLOCK_EXCLUSIVE, true, 0, 4);
+    nodes_run(nodes, NODES_OP_TIMEOUT_MS + LATER_MS);
+    interrupt();
+    nodes_run(nodes, LATER_MS);
+    catch_up(by_snapshot);
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, LATER_MS);
+    tap_ok(!set(&other, NODE_FLOCK_EXCLUSIVE, 0, 9) && !nodes_at(nodes, N)->losses,
+           "two interrupted requests after an unlock leave nothing, snapshot: %d", by_snapshot);
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (int by_snapshot = 0; by_snapshot < 2; by_snapshot++) {
@@ -309,6 +352,8 @@ int main(void)
         test_flock_declared_dead(NODE_FLOCK_EXCLUSIVE, by_snapshot);
         test_flock_downgrade(by_snapshot);
         test_shorter_ttl(by_snapshot);
+        test_unlocked_first(by_snapshot);
+        test_closed_meanwhile(by_snapshot);
         test_signalled(by_snapshot, false);
         test_signalled(by_snapshot, true);
     }
