@@ -5,6 +5,7 @@
  * - Two workers never work under one lock, and none works beyond its lease or under an expired
  *   lock. A worker that the fencer cannot stop works only within a lease that the node has
  *   promised, so this also shows that such promises survive a break, a stop and a restart.
+ * - A worker that relies on a claim has a fence, provided that the fencer can find it.
  * - A worker that holds nothing has no fence, and none gets a grace period without being paused.
  * - No worker is killed without a cause. An outage of all servers is not a cause, however long it
  *   lasts.
@@ -216,6 +217,19 @@ static bool holds_nothing(const struct worker *worker)
     return worker->step != WORKER_HOLDS && worker->slot == 0 && !worker->is_unsure;
 }
 
+static void check_is_fenced(struct server *server, const struct worker *worker)
+{
+    const struct fencer *fencer = fencer_of(server);
+
+    if (!worker_lives(worker) || !worker_relies(worker) || worker->reach >= REACH_HIDDEN ||
+        worker->manner == WORKS_BY_LOCKFILE)
+        return;
+    for (size_t at = 0; at < fencer->rows_count; at++)
+        if (fencer_worker_of(server, &fencer->rows[at].fence) == worker)
+            return;
+    fail(server, worker, "relies on a lock, and has no fence");
+}
+
 void oracle_fences(struct server *server, bool is_followed)
 {
     const struct sim *sim = server->sim;
@@ -223,6 +237,8 @@ void oracle_fences(struct server *server, bool is_followed)
 
     if (sim->plan.profile != PROFILE_FENCES || node_kind_of(server)->live_restart.catches_up)
         return;
+    for (unsigned i = 0; i < WORKERS; i++)
+        check_is_fenced(server, &fencer->workers[i]);
     for (size_t at = 0; at < fencer->rows_count; at++) {
         struct fencer_row *row = &fencer->rows[at];
         const struct worker *worker = fencer_worker_of(server, &row->fence);
