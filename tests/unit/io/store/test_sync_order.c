@@ -229,7 +229,8 @@ int main(void)
     check("replacing a member", replace_member, 2,
           STORE("tags") "remove " LOG "; sync data; " STORE("identity") STORE("original"));
     check("joining another cluster", join_elsewhere, 2,
-          "*rename to identity; sync abandoned-????????????????; move cluster; *"
+          "*rename to identity; sync abandoned-????????????????; move cluster; "
+          "sync abandoned-????????????????; sync data; "
           "move *; sync abandoned-????????????????; " STORE("identity") STORE("original"));
     check("a recovery", finish_recovery, 2,
           "*sync " LOG "; sync snapshot-*; sync data; sync cluster.new; rename to cluster; "
