@@ -175,9 +175,61 @@ static void test_builds(void)
     }
     tap_equal(unnoticed, 0, "a changed bit is noticed");
     tap_ok(!checkpoint_recover(program.image, 20000), "a truncated image is noticed");
+    tap_ok(!checkpoint_recover(program.image, 8), "an image without a whole layout is noticed");
     checkpoint_add_constant(program.checkpoint, 7);
     tap_ok(!checkpoint_can_load(program.checkpoint, program.image, program.size),
            "a build with other constants refuses the image");
+    stop(&program);
+}
+
+/* Whether a build can load the image of a build that has two items with a key of 8 bytes at their
+ * beginning. If `count` is 0, the loading build has the key as a single value. */
+static bool can_load_with(uint32_t count, uint32_t offset, uint32_t bytes)
+{
+    uint64_t items[3][2] = {{0}};
+    const struct checkpoint_member before[] = {{"key", 0, 8}, {0}};
+    const struct checkpoint_member after[] = {{"key", offset, bytes}, {0}};
+    struct program old, next;
+
+    start(&old, false);
+    checkpoint_add_array(old.checkpoint, "more", items, sizeof *items, 2, before);
+    old.size = checkpoint_image_size(old.checkpoint);
+    commit(&old);
+    start(&next, false);
+    if (count)
+        checkpoint_add_array(next.checkpoint, "more", items, sizeof *items, count, after);
+    else
+        checkpoint_add_value(next.checkpoint, "more", "key", items, bytes);
+    const bool can = checkpoint_can_load(next.checkpoint, old.image, old.size);
+    stop(&old);
+    stop(&next);
+    return can;
+}
+
+static void test_layouts(void)
+{
+    tap_ok(can_load_with(3, 0, 8), "a build with a longer array accepts the image");
+    tap_ok(!can_load_with(1, 0, 8), "a build with a shorter array refuses the image");
+    tap_ok(!can_load_with(2, 0, 4), "a build with a narrower member refuses the image");
+    tap_ok(!can_load_with(2, 8, 8), "a build that has moved the first member refuses the image");
+    tap_ok(!can_load_with(0, 0, 8), "a build with a value in place of an array refuses the image");
+}
+
+/* An image begins with its format, and its layout is followed by a hash of it. */
+static void test_other_format(void)
+{
+    struct program program;
+    size_t count = 1;
+
+    start(&program, false);
+    commit(&program);
+    uint64_t *words = (uint64_t *)program.image;
+    while (words[count] != hash_bytes(0, words, count * 8))
+        count++;
+    words[0]++;
+    words[count] = hash_bytes(0, words, count * 8);
+    tap_ok(!checkpoint_can_load(program.checkpoint, program.image, program.size),
+           "an intact image of another format is refused");
     stop(&program);
 }
 
@@ -208,6 +260,8 @@ int main(void)
 {
     test_every_write();
     test_builds();
+    test_layouts();
+    test_other_format();
     test_undo_limit();
     return tap_done();
 }

@@ -28,14 +28,21 @@ static void must(bool is_done)
     assert(is_done);
 }
 
-/* Returns whether the daemon may start, and leaves its messages in `said`. */
+/* Returns whether the daemon may start, or the step of the `lockfs` tool succeeds, and leaves its
+ * messages in `said`. */
 static bool starts(void)
 {
     const int before = dup(STDERR_FILENO);
+    const int output = dup(STDOUT_FILENO);
+    const bool is_step =
+        config.prepare == CONFIG_STEP_PLAN || config.prepare == CONFIG_STEP_REPLACE;
     const int file = open("said", O_WRONLY | O_CREAT | O_TRUNC, 0600);
 
     must(before >= 0 && file >= 0 && dup2(file, STDERR_FILENO) >= 0);
-    const bool may_start = restore_prepare(&config);
+    must(output >= 0 && fflush(stdout) == 0 && dup2(file, STDOUT_FILENO) >= 0);
+    const bool may_start =
+        is_step ? restore_run_step(&config) == EXIT_DONE : restore_prepare(&config);
+    must(fflush(stdout) == 0 && dup2(output, STDOUT_FILENO) >= 0 && close(output) == 0);
     must(dup2(before, STDERR_FILENO) >= 0 && close(before) == 0 && close(file) == 0);
     disk_read_file(AT_FDCWD, "said", said, sizeof said);
     return may_start;
@@ -93,6 +100,11 @@ static void test_interrupted(void)
     files_put("data/replacing", "");
     tap_ok(starts() && files_count("data", "restoring"),
            "a start leaves an interrupted `lockfs restore` to that command");
+    config.prepare = CONFIG_STEP_INIT;
+    expect_refused("interrupted", "`lockfs init` after an interrupted `lockfs restore`");
+    config.prepare = CONFIG_STEP_LEAVE;
+    expect_refused("interrupted", "`lockfs join` after an interrupted `lockfs restore`");
+    config.prepare = CONFIG_STEP_NONE;
     unlink("data/replacing");
     tap_ok(starts() && files_count("data", "restored"),
            "a start finishes an interrupted --restore");
@@ -179,6 +191,72 @@ static void test_own_data(void)
            "a recovery does not take a learner's key for the cluster's");
 }
 
+static void expect_plan_and_replacement(const char *what)
+{
+    files_put("data/replacing", "");
+    config.prepare = CONFIG_STEP_PLAN;
+    tap_ok(starts() && !files_count("data", "abandoned-*") && files_count("data", "replacing"),
+           "the plan of %s replaces nothing", what);
+    config.prepare = CONFIG_STEP_REPLACE;
+    tap_ok(starts() && files_count("data", "abandoned-*") && !files_count("data", "re*ing"),
+           "%s sets the old data aside, and lets the daemon start", what);
+}
+
+static void test_restore_command(void)
+{
+    prepare_restore();
+    config.prepare = CONFIG_STEP_PLAN;
+    tap_ok(starts() && !files_count(".", "data"), "a plan creates no data directory");
+    config.restore[0] = '\0';
+    expect_refused("join token", "a forced join without a join token");
+
+    prepare_restore();
+    must(starts());
+    config.prepare = CONFIG_STEP_REPLACE;
+    strcpy(config.restore, "/proc/self/cwd/data/restored");
+    expect_refused("move it out", "`lockfs restore` of a file in the data directory");
+    strcpy(config.restore, "backup");
+    files_put("backup", "lockfs-backup 1\n");
+    expect_refused("truncated", "`lockfs restore` of a truncated backup");
+    files_put_backup("backup", clock_wall_ms() + DAY_MS, 1);
+    expect_refused("in the future", "`lockfs restore` of a backup from the future");
+    files_put_backup("backup", 1, 1);
+    config.cluster.settings.ttl_ms = 1;
+    expect_refused("ttl", "`lockfs restore` with inconsistent settings");
+    config.cluster.settings.ttl_ms = 10000;
+    files_put_backup("data/restoring", 1, (uint64_t)(clock_wall_ms() + DAY_MS) * 1000);
+    expect_refused("so recently", "`lockfs restore` over tokens that are ahead of the clock");
+    unlink("data/restoring");
+    config.ignores_clock = true;
+    expect_plan_and_replacement("`lockfs restore`");
+}
+
+static void test_recover_command(void)
+{
+    prepare_recovery();
+    config.prepare = CONFIG_STEP_REPLACE;
+    config.ignores_clock = false;
+    expect_refused("so recently", "`lockfs recover` right after a restore");
+    config.ignores_clock = true;
+    config.cluster.settings.ttl_ms = 1;
+    expect_refused("ttl", "`lockfs recover` with inconsistent settings");
+    config.cluster.settings.ttl_ms = 10000;
+    expect_plan_and_replacement("`lockfs recover`");
+    config.ignores_clock = false;
+    files_put("data/joining", "");
+    tap_ok(starts() && files_count("data", "abandoned-*") == 1 && !files_count("data", "joining"),
+           "a repeated `lockfs recover` keeps the cluster, and cancels a join");
+
+    prepare_recovery();
+    config.prepare = CONFIG_STEP_REPLACE;
+    files_put("data/log-0000000000000001", "");
+    expect_refused("too early", "`lockfs recover` from a damaged log");
+    files_put_backup("data/restoring", 1, 1);
+    expect_refused("interrupted", "`lockfs recover` after an interrupted restore");
+    must(rename("data/restoring", "data/recovering") == 0);
+    expect_plan_and_replacement("a resumed `lockfs recover`");
+}
+
 int main(void)
 {
     char scratch[] = "/tmp/test_restore.XXXXXX";
@@ -187,5 +265,7 @@ int main(void)
     test_backups();
     test_interrupted();
     test_own_data();
+    test_restore_command();
+    test_recover_command();
     return nftw(scratch, files_remove_one, 8, FTW_DEPTH | FTW_PHYS) ? 1 : tap_done();
 }

@@ -22,6 +22,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/daemon/supervisor/wait_for_cluster.h"
+#include "fs/io/mount/dead_mount.h"
 #include "fs/io/mount/guard.h"
 #include "fs/io/os/mounts.h"
 #include "tests/lib/privileges.h"
@@ -36,6 +38,14 @@ static bool can_immutable;
 /* The mount point of the test at hand, a fresh directory each. */
 static char point[PATH_MAX + 32];
 static char message[2048];
+
+static bool ignores_modes;
+
+/* Takes the place of the real function, to imitate a filesystem without permissions. */
+int fchmod(int file, mode_t mode)
+{
+    return ignores_modes ? 0 : (int)syscall(SYS_fchmod, file, mode);
+}
 
 static void point_make(const char *name)
 {
@@ -583,6 +593,56 @@ static void test_unprivileged(void)
     take_away(point, 0);
 }
 
+/* Returns whether a daemon without data waits for `lockfs init` or `lockfs join`. */
+static bool waits(bool has_join_token)
+{
+    static struct config config = {.data = "/proc/no-data", .waits_for_cluster = true};
+
+    snprintf(config.mount_point, sizeof config.mount_point, "%.*s", PATH_MAX - 1, point);
+    config.join_token.number = has_join_token;
+    return waiting_is_needed(&config);
+}
+
+static void test_served(void)
+{
+    point_make("served");
+    tap_ok(guard_install_early(point, message, sizeof message) == 0 && waits(false),
+           "a node without data waits at a mount point that has never served");
+    guard_note_serving(point);
+    tap_ok(!waits(false) && waits(true), "a node that has lost its data waits only if it joins");
+    tap_ok(guard_install_early(point, message, sizeof message) == 0 && guard_has_served(point),
+           "waiting does not hide that the mount point has served");
+    take_away(point, 0);
+}
+
+/* A file may appear after mount_point_prepare() has looked, and chmod(2) may have no effect. */
+static void test_closing_is_verified(void)
+{
+    bool is_immutable;
+
+    point_make("filled");
+    tap_ok(mkdir(in_point("lock"), 0755) == 0 && chown(point, NOBODY, NOBODY) == 0 &&
+               seteuid(NOBODY) == 0 &&
+               guard_install(point, &is_immutable, message, sizeof message) == -ENOTEMPTY,
+           "an ordinary user's guard refuses a directory that is not empty");
+    ignores_modes = true;
+    tap_ok(rmdir(in_point("lock")) == 0 &&
+               guard_install(point, &is_immutable, message, sizeof message) == -EPERM &&
+               says("no permissions"),
+           "an ordinary user's guard refuses a filesystem that ignores modes");
+    ignores_modes = false;
+    if (seteuid(0) != 0)
+        abort();
+}
+
+static void test_other_dead_mount(void)
+{
+    point_make("other-dead");
+    tap_ok(dead_mount_make("other", point) &&
+               mount_point_prepare(point, message, sizeof message) == -EBUSY && mounts_count() == 1,
+           "the dead mount of another filesystem is left alone");
+}
+
 /* The kernel's answer, found without fs/io/mount/guard.c. */
 static void find_out_immutable(void)
 {
@@ -607,6 +667,9 @@ static void test_all(const char *what)
     test_alive();
     test_dead();
     test_unprivileged();
+    test_served();
+    test_closing_is_verified();
+    test_other_dead_mount();
 }
 
 static int run(void)

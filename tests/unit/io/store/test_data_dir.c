@@ -18,6 +18,7 @@
 #include <signal.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
@@ -599,6 +600,32 @@ static void test_lock_removed_meanwhile(void)
     remove_directory(&data_dir, "raced");
 }
 
+static bool toggle_immutable(int file)
+{
+    unsigned flags = 0;
+
+    return ioctl(file, FS_IOC_GETFLAGS, &flags) == 0 &&
+           ioctl(file, FS_IOC_SETFLAGS, &(unsigned){flags ^ FS_IMMUTABLE_FL}) == 0;
+}
+
+static void test_immutable_cluster(void)
+{
+    struct data_dir data_dir = must_open("immutable");
+    const int file = openat(data_dir.directory, "cluster", O_RDONLY | O_CREAT, 0600);
+
+    data_dir.is_invited = true;
+    if (toggle_immutable(file)) {
+        const int error =
+            data_dir_begin_join(&data_dir, in_scratch("immutable"), message, sizeof message);
+        toggle_immutable(file);
+        tap_equal(error, -EPERM, "a join does not begin if the file 'cluster' is immutable");
+    } else {
+        tap_ok(true, "an immutable file 'cluster' # SKIP cannot set the flag: %s", strerror(errno));
+    }
+    close(file);
+    remove_directory(&data_dir, "immutable");
+}
+
 int main(void)
 {
     if (!mkdtemp(scratch))
@@ -615,6 +642,7 @@ int main(void)
     test_live_restart();
     test_copies();
     test_joins();
+    test_immutable_cluster();
     test_network_filesystem();
     test_old_data(OLD_DATA_REPLACED, "a replacement");
     test_old_data(OLD_DATA_DELETED, "a rejoin");

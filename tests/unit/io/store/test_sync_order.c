@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 
 #include "fs/daemon/restore.h"
+#include "fs/io/mount/closed_directory.h"
 #include "fs/io/mount/guard.h"
 #include "fs/io/store/data_dir.h"
 #include "fs/io/store/disk.h"
@@ -46,6 +47,7 @@ static int note(int result, const char *verb, const char *name)
 __typeof__(fsync) __wrap_fsync, __wrap_fdatasync;
 __typeof__(renameat) __wrap_renameat, __real_renameat;
 __typeof__(unlinkat) __wrap_unlinkat, __real_unlinkat;
+int __wrap_fuse_session_mount(struct fuse_session *session, const char *path);
 
 int __wrap_fsync(int file)
 {
@@ -73,7 +75,27 @@ int __wrap_unlinkat(int directory, const char *name, int flags)
 {
     return note(__real_unlinkat(directory, name, flags), "remove", name);
 }
+
+int __wrap_fuse_session_mount(struct fuse_session *session, const char *path)
+{
+    (void)session;
+    return note(0, "mount on", path);
+}
 /* NOLINTEND(bugprone-reserved-identifier) */
+
+/* prove(1) shows standard error, where expected messages would look like a failure. */
+static int hide_errors(void)
+{
+    const int errors = dup(STDERR_FILENO);
+    dup2(STDOUT_FILENO, STDERR_FILENO);
+    return errors;
+}
+
+static void show_errors(int errors)
+{
+    dup2(errors, STDERR_FILENO);
+    close(errors);
+}
 
 /* The operations. Each gets an open data directory with a log, and returns 0 if it succeeds. */
 
@@ -138,12 +160,9 @@ static int finish_recovery(void)
     files_put_backup("data/recovering", 1, 1);
     files_put("data/" DATA_DIR_FORMER_CLUSTER, "");
     data_dir_close(&data_dir);
-    /* prove(1) shows standard error, where these expected messages would look like a failure. */
-    const int errors = dup(STDERR_FILENO);
-    dup2(STDOUT_FILENO, STDERR_FILENO);
+    const int errors = hide_errors();
     const bool is_done = restore_prepare(&config);
-    dup2(errors, STDERR_FILENO);
-    close(errors);
+    show_errors(errors);
     return !is_done;
 }
 
@@ -154,17 +173,23 @@ static int note_serving(void)
     return 0;
 }
 
-/* An ordinary user guards a mount point by removing its permissions. */
+/* An ordinary user guards a mount point by removing its permissions, and restores them briefly in
+ * order to mount. */
 static int guard_without_root(void)
 {
     const uid_t before = geteuid();
     const uid_t user = before ? before : 65534;
     bool is_immutable;
+    char path[sizeof scratch + sizeof "/mount"];
 
     if (chmod(".", 0755) || mkdir("mount", 0700) || chown("mount", user, (gid_t)-1) ||
         seteuid(user))
         return -errno;
-    const int error = guard_install("mount", &is_immutable, message, sizeof message);
+    snprintf(path, sizeof path, "%s/mount", scratch);
+    const int errors = hide_errors();
+    const int error = guard_install(path, &is_immutable, message, sizeof message) ||
+                      closed_directory_mount(NULL, path, message, sizeof message);
+    show_errors(errors);
     return seteuid(before) || rmdir("mount") || error;
 }
 
@@ -223,7 +248,7 @@ int main(void)
     check("marking a join", mark_and_unmark, 0, "sync data; remove joining; sync data; ");
     check("marking a clone", mark_as_clone, 0, "sync original; ");
     check("marking a mount point", note_serving, 1, "sync *; ");
-    check("guarding a mount point", guard_without_root, 1, "sync mount; ");
+    check("guarding a mount point", guard_without_root, 2, "sync mount; mount on *; sync mount; ");
     check("discarding a cluster that never served", discard_unserved, 2,
           "remove " LOG "; sync data; *remove identity; remove unserved; sync data; *");
     check("replacing a member", replace_member, 2,
