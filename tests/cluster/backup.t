@@ -60,6 +60,17 @@ def test_backup(cluster, directory):
     holder.kill()
 
 
+def test_syncs(node):
+    """strace fails the first or the second fsync(2) of the command."""
+    path = t.base() + "/synced"
+    for number, what in enumerate(("its contents before", "its name after"), 1):
+        error = node.shared_agent().run_program([
+            "strace", "-o", "/dev/null", "-E", "ASAN_OPTIONS=detect_leaks=0", "-e",
+            "inject=fsync:error=EIO:when=%d" % number, LOCKFS, "backup", "--mount", node.mount, path])
+        t.same(("cannot write the backup" in (error or ""), os.path.exists(path)), (True, number == 2),
+               "a backup fails unless it can sync %s the rename" % what)
+
+
 def rest_of(agent, fd):
     return b"".join(iter(lambda: agent.read(fd, 65536), b""))
 
@@ -116,6 +127,7 @@ def test():
     directory = tempfile.mkdtemp(dir=t.base())
     cluster = c.Cluster(*c.QUICK).start()
     test_backup(cluster, directory)
+    test_syncs(cluster.leader())
     test_one_moment(cluster)
     test_up_to_date(directory)
 

@@ -5,6 +5,7 @@ import glob
 import os
 import signal
 import time
+from pathlib import Path
 
 import cluster_test as c
 import fenced_test as f
@@ -200,9 +201,44 @@ def unsynced_segment():
     reload_after_rename("log", 1 << 30)
 
 
+def reload_with_backlog():
+    """A follower's disk is so slow that further entries arrive during each sync."""
+    def commits_until_replaced():
+        work_for(agent, leader, 0.1)
+        return is_replaced()
+
+    cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
+        t.preload("delay_fdatasync"), LOCKFS_TEST_DELAY=slow_flag(number)))
+    leader = cluster.leader().make_unlimited()
+    node, agent = cluster.others(leader)[0], leader.agent()
+    t.put(slow_flag(node.number), "x" * 500, t.PLAIN)
+    work_for(agent, leader, 0.2)
+    is_replaced = replace_worker(node, signal.SIGUSR2)
+    t.ok(t.comes_true(commits_until_replaced), "a reload ends although the log is never idle")
+    os.unlink(slow_flag(node.number))
+
+
+def reload_before_outage():
+    """A follower has applied entries that still wait for its disk, and no leader can resend them after the reload."""
+    cluster = s.cluster(*c.QUICK, environment=lambda number: dict(
+        t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=hang_flag(number)))
+    leader = cluster.leader()
+    node = cluster.others(leader)[0]
+    c.touch(hang_flag(node.number))
+    for name in ("first", "second", "queued-lock"):
+        leader.shared_agent().mkdir(leader.path(name))
+        node.ls(name)
+    replace_worker(node, signal.SIGUSR2)
+    time.sleep(0.5)  # the worker gets time to give up the entries
+    cluster.isolate(node)
+    os.unlink(hang_flag(node.number))
+    t.ok(t.comes_true(lambda: any(b"queued-lock" in path.read_bytes() for path in Path(node.data).glob("log-*[0-9]"))),
+         "a worker writes the entries that it has applied before it leaves")
+
+
 def test():
     t.separately(restart_in_outage, slow_files, hung_log, hung_holder, reload_without_syncs, unsynced_names,
-                 unsynced_snapshot, unsynced_segment)
+                 unsynced_snapshot, unsynced_segment, reload_with_backlog, reload_before_outage)
 
 
 t.main(test)
