@@ -103,4 +103,4 @@ def forced_join():
 # A restore or recovery derives tokens from the clock, and refuses old tokens near 2^62, which are far ahead of it.
 if os.environ.get("OLD") == "62":
     os.environ["OLD"] = "33"
-t.main(lambda: t.separately(restore, recover, forced_join))
+t.main(lambda: t.separately(restore, recover, forced_join), limit_s=480)
