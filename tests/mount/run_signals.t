@@ -104,7 +104,7 @@ def helpers_only(node):
     each = [[SIGTERM], [SIGTERM]]
     t.same(s.after(s.run, *children(s.run)), each, "a signal to `run` and its children arrives once")
     family = [s.run, *children(s.run), *children(s.probe)]
-    by_file = [pid for pid in family if os.path.realpath("/proc/%d/exe" % pid) == os.path.realpath(LOCKFS)]
+    by_file = [pid for pid in family if t.outcome(os.readlink, "/proc/%d/exe" % pid) == os.path.realpath(LOCKFS)]
     t.same(s.after(*by_file), each, "a signal to all that execute lockfs arrives once")
     s.after(*s.all)
     t.same(s.after(s.run, s.keeper, s.probe), each, "an earlier signal to every process does not hide one to lockfs")
