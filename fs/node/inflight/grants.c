@@ -319,6 +319,9 @@ static enum outcome outcome_of(const struct requests *requests, const struct han
         return OUTCOME_NO_CALLER;
     if (error)
         return OUTCOME_REFUSE;
+    /* A snapshot may include later conversions, which answer_pending() keeps for the caller. */
+    if (claim->kind == CLAIM_FCNTL && replica_is_restoring(requests->replica))
+        return OUTCOME_WAIT_FOR_LEASE;
     if (local__is_reported(requests, handle, claim))
         return session_lease_ran_out(requests->session, claim->ttl_ms) ? OUTCOME_WAIT_FOR_LEASE
                                                                        : OUTCOME_CONFIRM;

@@ -334,6 +334,26 @@ static void test_unlocked_first(bool by_snapshot)
     nodes_close(nodes);
 }
 
+/* Three threads lock at once. The second finds its bytes already held under the claim of the first,
+ * and the third converts some of them. Only the second is not interrupted. */
+static void test_confirmed_between(bool by_snapshot)
+{
+    begin(true);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    earlier = ask(&own, NODE_FLOCK_SHARED, true, 0, 19);
+    const uint32_t confirmed = ask(&own, NODE_FLOCK_SHARED, true, 0, 19);
+    last = ask(&own, NODE_FLOCK_EXCLUSIVE, true, 10, 19);
+    interrupt();
+    nodes_run(nodes, LATER_MS);
+    catch_up(by_snapshot);
+    nodes_let_go_all(nodes);
+    tap_equal(nodes_wait(nodes, N, confirmed, LATER_MS), 0, "the second request succeeds");
+    nodes_run(nodes, LATER_MS);
+    tap_equal(set(&other, NODE_FLOCK_EXCLUSIVE, 19, 19), -EAGAIN,
+              "the caller holds all the bytes that it asked for, snapshot: %d", by_snapshot);
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (int by_snapshot = 0; by_snapshot < 2; by_snapshot++) {
@@ -354,6 +374,7 @@ int main(void)
         test_shorter_ttl(by_snapshot);
         test_unlocked_first(by_snapshot);
         test_closed_meanwhile(by_snapshot);
+        test_confirmed_between(by_snapshot);
         test_signalled(by_snapshot, false);
         test_signalled(by_snapshot, true);
     }
