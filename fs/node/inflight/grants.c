@@ -260,6 +260,23 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
     keep_replacement(requests, handle, &claim, REPLACED_NONE);
 }
 
+/* Whether a snapshot may have skipped the grant of a claim whose request was cancelled. Its CANCEL
+ * is then unapplied, and has reserved a record. Any other such claim, and one that this node is
+ * releasing, is a leftover on which keep_converted() has found that nobody relies. */
+static bool may_be_skipped(const struct requests *requests, const struct claim_view *claim)
+{
+    struct command command;
+    for (uint64_t seq = session_seq(requests->session);
+         seq > session_applied_seq(requests->session); seq--) {
+        session_get_command(requests->session, seq, &command);
+        if (command.type == COMMAND_LOSE && command.token == claim->token)
+            return false;
+        if (command.type == COMMAND_CANCEL && command.cancel.seq == claim->seq)
+            return true;
+    }
+    return false;
+}
+
 void inflight__keep_conversions(struct requests *requests)
 {
     struct claim_view claim = {.token = 0};
@@ -267,7 +284,8 @@ void inflight__keep_conversions(struct requests *requests)
                                     session_incarnation(requests->session), claim.token, &claim)) {
         struct handle *handle = given_up_by(requests, &claim);
         if (handle && (!handle_is_lost(handle) || may_be_withheld(requests, handle)) &&
-            local__knew_replaced(requests, handle, claim.owner, claim.token))
+            local__knew_replaced(requests, handle, claim.owner, claim.token) &&
+            may_be_skipped(requests, &claim))
             keep_given_up(requests, handle, &claim);
     }
 }

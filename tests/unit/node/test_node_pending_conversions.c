@@ -354,6 +354,57 @@ static void test_confirmed_between(bool by_snapshot)
     nodes_close(nodes);
 }
 
+/* Two interrupted requests leave a claim on bytes that the owner had unlocked, and a waiting
+ * request keeps it from being released. No record is reserved for that claim. */
+static void test_records_full(bool by_snapshot)
+{
+    begin(false);
+    set(&own, NODE_FLOCK_UNLOCK, 2, 4);
+    set(&other, NODE_FLOCK_EXCLUSIVE, 4, 4);
+    const uint32_t waiting = ask(&own, NODE_FLOCK_SHARED, true, 3, 4);
+    nodes_hold(nodes, 0, N, NODES_ENTRIES);
+    earlier = ask(&own, NODE_FLOCK_SHARED, true, 2, 3);
+    last = ask(&own, NODE_FLOCK_SHARED, true, 2, 3);
+    interrupt();
+    nodes_run(nodes, LATER_MS);
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, LATER_MS);
+    uint64_t byte = 20;
+    while (!set(&own, NODE_FLOCK_SHARED, byte, byte))
+        byte += 2;
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    set(&other, NODE_FLOCK_SHARED, 10, 10);
+    catch_up(by_snapshot);
+    set(&other, NODE_FLOCK_UNLOCK, 4, 4);
+    tap_equal(nodes_wait(nodes, N, waiting, LATER_MS), 0,
+              "the waiting request gets the last record, snapshot: %d", by_snapshot);
+    nodes_close(nodes);
+}
+
+/* The node is releasing such a claim when it catches up. The owner loses nothing by that. */
+static void test_leftover_released(bool by_snapshot)
+{
+    begin(true);
+    set(&own, NODE_FLOCK_UNLOCK, 0, 4);
+    nodes_hold(nodes, 0, N, NODES_ENTRIES);
+    earlier = ask(&own, NODE_FLOCK_SHARED, true, 0, 4);
+    last = ask(&own, NODE_FLOCK_SHARED, true, 0, 4);
+    nodes_interrupt(nodes, N, last);
+    nodes_run(nodes, LATER_MS);
+    nodes_lose(nodes, N, 0, NODES_COMMANDS);
+    nodes_interrupt(nodes, N, earlier);
+    nodes_let_go(nodes, 0, N, NODES_ENTRIES);
+    nodes_run(nodes, LATER_MS);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    set(&other, NODE_FLOCK_SHARED, 10, 10);
+    catch_up(by_snapshot);
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, NODES_TTL_MS / 2);
+    tap_ok(!set(&other, NODE_FLOCK_EXCLUSIVE, 0, 4) && !nodes_at(nodes, N)->losses,
+           "the release of a leftover claim is no loss, snapshot: %d", by_snapshot);
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (int by_snapshot = 0; by_snapshot < 2; by_snapshot++) {
@@ -375,6 +426,8 @@ int main(void)
         test_unlocked_first(by_snapshot);
         test_closed_meanwhile(by_snapshot);
         test_confirmed_between(by_snapshot);
+        test_leftover_released(by_snapshot);
+        test_records_full(by_snapshot);
         test_signalled(by_snapshot, false);
         test_signalled(by_snapshot, true);
     }
