@@ -134,6 +134,8 @@ def test_fences():
     ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "185")
     ok(result.returncode == 0, "a process that has upgraded its flock is not killed when its session ends", result.stdout)
+    result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "9107")
+    ok(result.returncode == 0, "nobody starts to work under a lockfile that was broken during the write of its PID", result.stdout)
     for seed in "7462", "8058":
         result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", seed)
         ok(result.returncode == 0, "no holder keeps running after a snapshot has hidden the expiry of some of its byte ranges", result.stdout)

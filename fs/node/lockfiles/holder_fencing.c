@@ -7,6 +7,8 @@
  * several steps. Publishing a renewed lease resumes paused holders, so that is done only after all
  * earlier changes have been reviewed.
  */
+#include <errno.h>
+
 #include "lockfiles_internal.h"
 
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
@@ -188,18 +190,24 @@ int64_t lockfiles_update_fences(struct requests *requests)
 
 /* Local events that affect fences but are not in the lock table */
 
-void lockfiles_note_pid_write(struct requests *requests, const struct command *command)
+int lockfiles_confirm_pid_write(struct requests *requests, const struct command *command)
 {
-    struct holder_view holder;
+    struct holder_view holder = {.fence_key = 0};
+    struct inode_view file;
     const uint64_t id = command->type == COMMAND_FILE_RENAME
                             ? lock_table_look_up(requests->table, command->inode, command->name)
                             : command->inode;
-    if (!lock_table_get_holder_of(requests->table, id, &holder) || !holder.fence_key)
-        return;
+    lock_table_get_holder_of(requests->table, id, &holder);
+    if (command->file.holder.number &&
+        (holder.is_revoked || !lock_table_get_inode(requests->table, id, &file) || !file.links))
+        return -ESTALE;
+    if (!holder.fence_key)
+        return 0;
     recent_forget(&requests->lockfiles->given_up,
                   write_key(holder.inode, fenced_among(holder.processes)));
     if (holder.number && holder.number == command->file.holder.number)
         recent_forget(&requests->lockfiles->given_up, holder.fence_key);
+    return 0;
 }
 
 void lockfiles_holder_killed(struct requests *requests, uint64_t key)

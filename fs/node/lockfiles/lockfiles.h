@@ -51,9 +51,11 @@ int64_t lockfiles_update_fences(struct requests *requests);
 /* Schedules a review of all lockfile fences. Call it when a snapshot has replaced the lock
  * table. */
 void lockfiles_sweep_fences(struct requests *requests);
-/* Call this when a FILE_WRITE or FILE_RENAME is reported as successful. A holder whose earlier
- * attempt has failed is fenced from then on. */
-void lockfiles_note_pid_write(struct requests *requests, const struct command *command);
+/* Call this when a FILE_WRITE or FILE_RENAME is about to be reported as successful. Returns -ESTALE
+ * if it has put a holder's PID into a lockfile that is broken or gone, because its caller may have
+ * no fence and must not start to work. Otherwise returns 0, and a holder whose earlier attempt has
+ * failed is fenced from then on. */
+int lockfiles_confirm_pid_write(struct requests *requests, const struct command *command);
 /* Updates the fence of a lockfile whose holder has been killed. If another process has written its
  * own PID into the lockfile in the meantime, that process is fenced now. */
 void lockfiles_holder_killed(struct requests *requests, uint64_t key);

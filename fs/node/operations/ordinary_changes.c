@@ -409,7 +409,7 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
     lockfiles_removals_applied(requests, command, error);
     if (request && !error &&
         (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_RENAME))
-        lockfiles_note_pid_write(requests, command);
+        error = lockfiles_confirm_pid_write(requests, command);
     if (!request)
         return;
     assert(request->seq == command->seq);

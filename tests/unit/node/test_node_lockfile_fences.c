@@ -479,7 +479,7 @@ static void test_overtaken_creator(void)
 }
 
 /* `writer`, which is SCRIPT or its child HOLDER, writes the PID of SCRIPT into the open file. */
-static int write_pid_of_script(uint32_t writer)
+static uint32_t ask_write_pid_of_script(uint32_t writer)
 {
     struct lineage lineage = {.number = SCRIPT, .may_signal = true};
     for (uint32_t pid = writer; pid >= SCRIPT; pid--)
@@ -490,7 +490,12 @@ static int write_pid_of_script(uint32_t writer)
                                        .handle = file.handle,
                                        .lineage = &lineage,
                                        .write.data = span_of("6")};
-    return nodes_wait(nodes, N, nodes_ask(nodes, N, write, writer), TIMEOUT_MS);
+    return nodes_ask(nodes, N, write, writer);
+}
+
+static int write_pid_of_script(uint32_t writer)
+{
+    return nodes_wait(nodes, N, ask_write_pid_of_script(writer), TIMEOUT_MS);
 }
 
 static void test_failed_successor(void)
@@ -643,6 +648,41 @@ static void test_break_before_fence(void)
            "a break waits for the kill also if the fence was postponed");
 }
 
+/* The write of a PID is committed without its node's knowledge, and the lockfile is broken. The
+ * writer has no fence, so nothing but an error can keep it from working. */
+static void test_break_during_write(bool is_removed)
+{
+    begin_with("fence on", 6 * NODES_TTL_MS);
+    create_in(directory, "j.lock");
+    nodes_lose(nodes, A, N, NODES_ALL);
+    const uint32_t slot = ask_write_pid_of_script(SCRIPT);
+    nodes_run(nodes, 100);
+    ask_break(A, NODE_OP_IOC_FORCE);
+    cut_for(is_removed ? NODES_OP_TIMEOUT_MS * 3 / 4 : TIMEOUT_MS);
+    if (is_removed)
+        tap_equal(break_by(NODE_OP_IOC_DEAD), 0, "--dead removes the lockfile");
+    miss_entries();
+    nodes_let_go_all(nodes);
+    nodes_heal(nodes, N);
+    settle();
+    tap_equal(nodes_answer(nodes, N, slot), -ESTALE,
+              "a waiting write of a PID fails if the lockfile was %s meanwhile",
+              is_removed ? "removed" : "broken");
+}
+
+/* A second process finds the killed holder's PID stale before the lockfile is removed. */
+static void test_successor_during_break(void)
+{
+    begin_with_pid();
+    ask_break(A, NODE_OP_IOC_FORCE);
+    nodes_run(nodes, 100);
+    open_plainly("j.lock");
+    tap_equal(write_pid_of_script(SCRIPT), -ESTALE, "nobody takes over a broken lockfile");
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, false);
+    settle();
+    tap_ok(!exists(), "the broken lockfile is still removed");
+}
+
 static void test_break_of_silent(bool is_dead)
 {
     begin_with_pid();
@@ -792,6 +832,9 @@ int main(void)
     test_break(restart, "a restart");
     test_break(take_over, "a live restart");
     test_break_before_fence();
+    test_break_during_write(false);
+    test_break_during_write(true);
+    test_successor_during_break();
     test_break_of_silent(false);
     test_break_of_silent(true);
     test_drain(false);
