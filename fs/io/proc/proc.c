@@ -216,8 +216,13 @@ int proc_read_stat(uint32_t pid, struct proc_stat *ret_status)
 {
     struct proc_stat status = {.process.pid = pid};
     char text[PROC_TEXT_BYTES];
+    char name[PROC_PATH_BYTES] = "stat";
 
-    int error = proc_read_guarded(pid, "stat", text);
+    /* qemu-user (7.2) makes up a process's own file, with a later start time than other processes
+     * see. The fencer would then take the daemon for dead. The main thread's file is genuine. */
+    if (pid == (uint32_t)getpid())
+        snprintf(name, sizeof name, "task/%u/stat", pid);
+    int error = proc_read_guarded(pid, name, text);
     if (error != 0)
         return error;
     /* The process name is in parentheses and may itself contain ')'. No later field can, so search
