@@ -75,14 +75,15 @@ static void keep_fence(struct requests *requests, uint32_t row, const struct fen
     const struct fence wanted = fence_of(requests, holder);
     if (!row && !(row = fencing_use(requests->fencing, &wanted)))
         return;
+    recent_forget(&requests->lockfiles->just_taken, holder->fence.key);
     if (!has_failed)
         fencing_pass_on(requests->fencing, row, &wanted);
     if (must_end)
         kill_holder(requests, row, holder, FENCE_DAEMON_STOPS);
 }
 
-/* Brings the fence of one lockfile in line with the lock table. A lost lockfile gets no new fence,
- * since its program may have stopped relying on it long ago. */
+/* Brings the fence of one lockfile in line with the lock table. A lost lockfile gets a new fence
+ * only if it was just taken, since other programs may have stopped relying on theirs long ago. */
 static void review(struct requests *requests, uint64_t key)
 {
     struct fenced_holder holder = {.fence.key = key};
@@ -97,6 +98,11 @@ static void review(struct requests *requests, uint64_t key)
         keep_fence(requests, row, &holder);
         return;
     }
+    if (fate == FATE_LOST && !row && recent_has(&requests->lockfiles->just_taken, key)) {
+        const struct fence wanted = fence_of(requests, &holder);
+        row = fencing_use(requests->fencing, &wanted);
+    }
+    recent_forget(&requests->lockfiles->just_taken, key);
     if (fate == FATE_LOST && row)
         kill_holder(requests, row, &holder, FENCE_LOCK_LOST);
     fencing_leave(requests->fencing, &row);
@@ -190,16 +196,47 @@ int64_t lockfiles_update_fences(struct requests *requests)
 
 /* Local events that affect fences but are not in the lock table */
 
+/* Returns the inode that a write has changed, or that now has the name which a command has made. */
+static uint64_t target_of(const struct requests *requests, const struct command *command)
+{
+    return command->type == COMMAND_FILE_WRITE
+               ? command->inode
+               : lock_table_look_up(requests->table, command->inode, command->name);
+}
+
+/* Whether `holder` is the process that a command of this node has named. */
+static bool is_named_by(const struct requests *requests, const struct command *command,
+                        const struct holder_view *holder)
+{
+    return holder->node == requests->step->config.id &&
+           holder->processes[0].pid == command->file.holder.processes[0].pid;
+}
+
+void lockfiles_note_taken(struct requests *requests, const struct command *command)
+{
+    struct holder_view holder;
+    const enum command_type type = command->type;
+    if ((type == COMMAND_FILE_CREATE || type == COMMAND_FILE_LINK || type == COMMAND_FILE_WRITE ||
+         type == COMMAND_FILE_RENAME) &&
+        command->file.holder.processes[0].pid &&
+        lock_table_get_holder_of(requests->table, target_of(requests, command), &holder) &&
+        holder.fence_key && is_named_by(requests, command, &holder) &&
+        !fencing_lockfile_row(requests->fencing, holder.fence_key))
+        recent_put(&requests->lockfiles->just_taken, holder.fence_key);
+}
+
 int lockfiles_confirm_pid_write(struct requests *requests, const struct command *command)
 {
     struct holder_view holder = {.fence_key = 0};
     struct inode_view file;
-    const uint64_t id = command->type == COMMAND_FILE_RENAME
-                            ? lock_table_look_up(requests->table, command->inode, command->name)
-                            : command->inode;
+    const uint64_t id = target_of(requests, command);
     lock_table_get_holder_of(requests->table, id, &holder);
     if (command->file.holder.number &&
         (holder.is_revoked || !lock_table_get_inode(requests->table, id, &file) || !file.links))
+        return -ESTALE;
+    /* In a snapshot, the name may already belong to the next holder's file. */
+    if (command->type == COMMAND_FILE_RENAME && command->file.holder.takes_lockfile &&
+        replica_is_restoring(requests->replica) && !is_named_by(requests, command, &holder))
         return -ESTALE;
     if (!holder.fence_key)
         return 0;

@@ -21,6 +21,7 @@ struct lockfiles *lockfiles_layout(struct arena *arena, const struct node_limits
     quota_layout(&lockfiles->removal_quota, arena, most);
     recent_layout(&lockfiles->changed_lockfiles, arena, sizeof(struct recent), most);
     recent_layout(&lockfiles->given_up, arena, sizeof(struct recent), fencing_recent_max(limits));
+    recent_layout(&lockfiles->just_taken, arena, sizeof(struct recent), most);
     recent_layout(&lockfiles->pid_writes, arena, sizeof(struct recent),
                   most < LIMIT_PID_WRITES ? most : LIMIT_PID_WRITES);
     return taken;
@@ -38,6 +39,7 @@ void lockfiles_checkpoint(struct lockfiles *lockfiles, struct checkpoint *checkp
     QUOTA_CHECKPOINT(&lockfiles->removal_quota, checkpoint, "lockfiles.removal_quota");
     RECENT_CHECKPOINT(&lockfiles->changed_lockfiles, checkpoint, "lockfiles.changed");
     RECENT_CHECKPOINT(&lockfiles->given_up, checkpoint, "lockfiles.given_up");
+    RECENT_CHECKPOINT(&lockfiles->just_taken, checkpoint, "lockfiles.just_taken");
     RECENT_CHECKPOINT(&lockfiles->pid_writes, checkpoint, "lockfiles.pid_writes");
     RECENT_CHECKPOINT(&lockfiles->dotlockers, checkpoint, "lockfiles.dotlockers");
     CHECKPOINT_VALUE(checkpoint, "lockfiles", lockfiles, removals_in_order);

@@ -56,6 +56,9 @@ void lockfiles_sweep_fences(struct requests *requests);
  * no fence and must not start to work. Otherwise returns 0, and a holder whose earlier attempt has
  * failed is fenced from then on. */
 int lockfiles_confirm_pid_write(struct requests *requests, const struct command *command);
+/* Call this when a change to an ordinary file is reported as successful. If it has taken a fenced
+ * lockfile, the holder is killed even if the lockfile is lost before its fence exists. */
+void lockfiles_note_taken(struct requests *requests, const struct command *command);
 /* Updates the fence of a lockfile whose holder has been killed. If another process has written its
  * own PID into the lockfile in the meantime, that process is fenced now. */
 void lockfiles_holder_killed(struct requests *requests, uint64_t key);

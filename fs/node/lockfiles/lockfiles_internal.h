@@ -74,6 +74,8 @@ struct lockfiles {
     struct lockfile_fences fences;
     /* Keys of lockfiles that need no fence, because their programs do not rely on them. */
     struct recent_table given_up;
+    /* Keys of lockfiles that a caller has just taken, and that have no fence yet. */
+    struct recent_table just_taken;
     /* Each key combines a process with a file into which it wrote a number, or a directory in which
      * it made another. */
     struct recent_table pid_writes;

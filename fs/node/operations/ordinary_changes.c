@@ -413,6 +413,8 @@ void operations__ordinary_applied(struct requests *requests, const struct comman
     if (!request)
         return;
     assert(request->seq == command->seq);
+    if (!error)
+        lockfiles_note_taken(requests, command);
     local__note_directory_unlocked(requests, command->inode);
     /* Retry after EAGAIN, which may mean no more than that another process has lost a lock on the
      * file or has truncated it. */

@@ -670,6 +670,91 @@ static void test_break_during_write(bool is_removed)
               is_removed ? "removed" : "broken");
 }
 
+/* HOLDER begins to take j.lock by `op`. N does not learn that the command is committed. */
+static uint32_t take_unnoticed(enum node_op op)
+{
+    const struct relative holder = {.process = {.pid = HOLDER, .start = 10 * (uint64_t)HOLDER}};
+    struct lineage lineage = {.ancestors = {holder}, .count = 1, .named = holder};
+    const struct span name = span_of("j.lock");
+    struct node_request request = {
+        .op = op, .inode = directory, .name = name, .mode = 0755, .lineage = &lineage};
+    struct inode_view first;
+    open_plainly(op == NODE_OP_WRITE ? "j.lock" : "new");
+    lock_table_get_inode(node_table(nodes_at(nodes, N)->node), lockfile, &first);
+    if (op != NODE_OP_WRITE)
+        write_text("7");
+    if (op == NODE_OP_WRITE) {
+        request.inode = file.inode;
+        request.name = (struct span){NULL, 0};
+        request.handle = file.handle;
+        request.write.data = span_of("7");
+    } else if (op == NODE_OP_RENAME) {
+        request.name = span_of("new");
+        request.rename.inode = directory;
+        request.rename.name = name;
+    } else if (op == NODE_OP_LINK) {
+        request.link.inode = file.inode;
+    } else if (op == NODE_OP_SYMLINK) {
+        request.symlink.target = span_of("7");
+    } else if (op == NODE_OP_CREATE) {
+        request.open.exclusive = true;
+    }
+    lineage.number = node_needs_of(nodes_at(nodes, N)->node, &request).number;
+    lineage.may_signal = lineage.number;
+    nodes_lose(nodes, A, N, NODES_ALL);
+    const uint32_t slot = nodes_ask(nodes, N, request, HOLDER);
+    nodes_run(nodes, 100);
+    lockfile = lock_table_look_up(node_table(nodes_at(nodes, A)->node), first.parent, name);
+    return slot;
+}
+
+static int create_on_leader(void)
+{
+    const struct node_request create = {.op = NODE_OP_CREATE,
+                                        .inode = nodes_lock(nodes, A, "l"),
+                                        .name = span_of("j.lock"),
+                                        .open.exclusive = true};
+    return nodes_wait(nodes, A, nodes_ask(nodes, A, create, OPERATOR), TIMEOUT_MS);
+}
+
+/* The node learns at once that a call has taken a lockfile, and that the lockfile was broken. */
+static void test_break_during(enum node_op op, const char *call)
+{
+    for (int i = 0; i < 4; i++) {
+        const bool by_snapshot = i & 1, is_replaced = i & 2;
+        begin_with("fence all", 60 * NODES_TTL_MS);
+        nodes_run(nodes, LIFETIME_MS);
+        const uint32_t slot = take_unnoticed(op);
+        ask_break(A, NODE_OP_IOC_FORCE);
+        nodes_run(nodes, is_replaced ? NODES_OP_TIMEOUT_MS * 3 / 4 : 100);
+        if (is_replaced)
+            tap_ok(!break_by(NODE_OP_IOC_DEAD) && !exists() && !create_on_leader(),
+                   "another node replaces the lockfile");
+        if (by_snapshot)
+            miss_entries();
+        nodes_let_go_all(nodes);
+        const int error = nodes_wait(nodes, N, slot, TIMEOUT_MS);
+        settle();
+        tap_ok(error != -EINPROGRESS && (error || verdict() == FENCE_KILL),
+               "case %d: the %s of a broken lockfile fails (%d), or its caller is killed", i, call,
+               error);
+    }
+}
+
+static void test_rename_in_snapshot(void)
+{
+    begin_with("fence on", 60 * NODES_TTL_MS);
+    for (int i = 1; i <= 2; i++) {
+        nodes_run(nodes, LIFETIME_MS);
+        const uint32_t slot = take_unnoticed(NODE_OP_RENAME);
+        miss_entries();
+        nodes_let_go_all(nodes);
+        tap_equal(nodes_wait(nodes, N, slot, TIMEOUT_MS), 0, "skipped rename %d succeeds", i);
+        settle();
+        tap_ok(fence()->id && verdict() == FENCE_RUN, "the renaming process runs with a fence");
+    }
+}
+
 /* A second process finds the killed holder's PID stale before the lockfile is removed. */
 static void test_successor_during_break(void)
 {
@@ -834,6 +919,13 @@ int main(void)
     test_break_before_fence();
     test_break_during_write(false);
     test_break_during_write(true);
+    test_break_during(NODE_OP_WRITE, "write");
+    test_break_during(NODE_OP_RENAME, "rename");
+    test_break_during(NODE_OP_LINK, "link");
+    test_break_during(NODE_OP_SYMLINK, "symlink");
+    test_break_during(NODE_OP_MKDIR, "mkdir");
+    test_break_during(NODE_OP_CREATE, "create");
+    test_rename_in_snapshot();
     test_successor_during_break();
     test_break_of_silent(false);
     test_break_of_silent(true);
