@@ -45,7 +45,8 @@ class Scene:
 
     def check_token_grows(self, name):
         """Takes a lock on each node, from a container that is never restarted, and checks that the tokens grow."""
-        script = "kubectl exec %s -- /tool/lockfs run -n %s/probe -- sh -c 'echo $LOCKFS_TOKEN'"
+        # On a busy machine, kubectl may print a warning about its own connection.
+        script = "kubectl exec %s -- /tool/lockfs run -n %s/probe -- sh -c 'echo $LOCKFS_TOKEN' 2>&1 | grep -Ex '[0-9]+'"
         tokens = [self.token] + [int(self.soon(script % ("probe-" + node.name + " -c service", LOCKS),
                                                "%s: a pod on %s gets a lock" % (name, node.name)))
                                  for node in self.kubernetes.nodes]
