@@ -107,6 +107,8 @@ static void print_rows(const struct option_row *rows, bool are_options)
     char left[HELP_COLUMNS];
     int widest = 0;
 
+    if (rows == NULL)
+        return;
     for (int i = 0; i < option_count(rows); i++) {
         if (rows[i].help != NULL)
             widest = MAX(widest, spell(&rows[i], are_options, NULL, 0));

@@ -248,7 +248,7 @@ static int revoke_claims(struct breaking *breaking)
         }
     }
     rows_free(&rows);
-    if (breaking->count > 1)
+    if (breaking->tokens != NULL)
         qsort(breaking->tokens, breaking->count, sizeof *breaking->tokens, compare_tokens);
     if (error == 0 && has_lockfile && only == 0)
         return remove_file(breaking, LOCKFS_LOCKFILE);

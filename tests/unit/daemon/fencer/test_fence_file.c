@@ -224,10 +224,10 @@ static uint64_t io_counter(const char *name)
 /* Gives every `step`th row below `end` a new fence. Returns what their save adds to a counter. */
 static uint64_t cost_of_change(uint32_t step, uint32_t end, const char *counter)
 {
-    static uint64_t id = 100;
+    static uint64_t id = 101;
 
-    for (uint32_t row = step; row < end; row += step)
-        fence_table_put(table, row, &(struct fence){.id = ++id, .kind = FENCE_LOCKFILE});
+    for (uint32_t row = step; row < end; row += step, id++)
+        fence_table_put(table, row, &(struct fence){.id = id, .kind = FENCE_LOCKFILE});
     const uint64_t before = io_counter(counter);
     save_and_load();
     return io_counter(counter) - before;
