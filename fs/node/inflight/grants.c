@@ -260,9 +260,9 @@ static void keep_given_up(struct requests *requests, struct handle *handle,
     keep_replacement(requests, handle, &claim, REPLACED_NONE);
 }
 
-/* Whether a snapshot may have skipped the grant of a claim whose request was cancelled. Its CANCEL
- * is then unapplied, and has reserved a record. Any other such claim, and one that this node is
- * releasing, is a leftover on which keep_converted() has found that nobody relies. */
+/* Whether a snapshot may have skipped the grant of a claim whose request was cancelled. That is so
+ * while its CANCEL, which has reserved a record, is unapplied and no release follows. Otherwise
+ * keep_converted() has already seen the claim, and has found that nobody relies on it. */
 static bool may_be_skipped(const struct requests *requests, const struct claim_view *claim)
 {
     struct command command;
