@@ -1,10 +1,10 @@
 """Measures how soon locks are granted again after a process, a node or the leader is killed."""
 
-import contextlib
 import fcntl
 import os
 import random
 import struct
+import subprocess
 import threading
 import time
 
@@ -109,8 +109,10 @@ def kill_leader(cluster):
 def kill_node(cluster, victim):
     """Kills and restarts a holder's node. Returns the seconds until a waiter on another node got the lock."""
     other = random.choice([number for number in NODES if number != victim])
-    held = open_file(cluster, victim, "node-killed")
-    fcntl.flock(held, fcntl.LOCK_EX)
+    # The holder is a separate process, because the fencer of the killed node kills it.
+    holder = subprocess.Popen(["flock", "--no-fork", cluster.path(victim, "node-killed"), "sh", "-c", "echo; read _"],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    holder.stdout.readline()
     waiter = Waiter(cluster, other, "node-killed")
     # Kill the node at a random point between two renewals of its session.
     time.sleep(SETTLE_S + random.random() * TTL_S / 3)
@@ -118,12 +120,13 @@ def kill_node(cluster, victim):
         trouble("two processes hold the same lock")
     killed = time.monotonic()
     cluster.kill(victim)
-    if not wait_until(lambda: waiter.granted, 4 * TTL_S):
+    wait_until(lambda: waiter.granted, 4 * TTL_S)
+    holder.kill()
+    holder.communicate()
+    if not waiter.granted:
         trouble("no grant within %d s after a holder's node was killed" % (4 * TTL_S))
         return None
     waiter.close()
-    with contextlib.suppress(OSError):
-        os.close(held)  # fails, because the mount is dead
     cluster.start([victim])
     return waiter.granted - killed
 
