@@ -112,7 +112,8 @@ def kill_node(cluster, victim):
     # The holder is a separate process, because the fencer of the killed node kills it.
     holder = subprocess.Popen(["flock", "--no-fork", cluster.path(victim, "node-killed"), "sh", "-c", "echo; read _"],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    holder.stdout.readline()
+    if not holder.stdout.readline():
+        raise RuntimeError("the holder did not get its lock: " + cluster.messages())
     waiter = Waiter(cluster, other, "node-killed")
     # Kill the node at a random point between two renewals of its session.
     time.sleep(SETTLE_S + random.random() * TTL_S / 3)
