@@ -39,11 +39,16 @@ void fencer_watch_start(struct fencer_watch *watch)
 static pid_t find_fencer(struct fencer_watch *watch)
 {
     struct flock lock = {.l_type = F_WRLCK};
+    int status = -1;
 
     if (watch->older_child && waitpid(watch->older_child, NULL, WNOHANG) != 0)
         watch->older_child = 0;
-    if (watch->child && waitpid(watch->child, NULL, WNOHANG) != 0)
+    if (watch->child && waitpid(watch->child, &status, WNOHANG) != 0)
         watch->child = 0;
+    /* Only a failure delays the next start, because the node refuses locks during that delay. A
+     * fencer also exits to give way to a newer one, which may not have locked the table yet. */
+    if (status == 0)
+        watch->start_at_ms = 0;
     return fcntl(watch->file, F_GETLK, &lock) == 0 && lock.l_pid > 0 ? lock.l_pid : watch->child;
 }
 
