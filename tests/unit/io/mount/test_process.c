@@ -215,12 +215,14 @@ static void body_grandchild(int pipe)
 {
     pid_t pids[2] = {getpid(), 0};
 
-    pids[1] = fork();
-    if (pids[1] == 0) {
-        prctl(PR_SET_PDEATHSIG, SIGKILL);
-        for (;;)
-            pause();
-    }
+    const pid_t grandchild = fork();
+    if (grandchild < 0)
+        abort();
+    if (grandchild > 0)
+        return;
+    /* The test may kill the parent as soon as it knows the PIDs, so ask for the signal first. */
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    pids[1] = getpid();
     child_tell(pipe, pids, sizeof pids);
 }
 
