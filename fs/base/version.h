@@ -2,6 +2,6 @@
 #ifndef FS_BASE_VERSION_H
 #define FS_BASE_VERSION_H
 
-#define LOCKFS_VERSION "0.11.0"
+#define LOCKFS_VERSION "0.12.0"
 
 #endif
