@@ -26,7 +26,7 @@ BuildRequires:  nanopb-python3
 %endif
 Recommends:     fuse3
 
-%global make_arguments PREFIX=%{_prefix} CFLAGS='%{optflags}' LDFLAGS='%{?build_ldflags}' %{?nanopb:NANOPB=%{nanopb}}
+%global make_arguments LTO=1 PREFIX=%{_prefix} CFLAGS='%{optflags}' LDFLAGS='%{?build_ldflags}' %{?nanopb:NANOPB=%{nanopb}}
 
 %description
 lockfs is a distributed lock service that programs reach as a filesystem. With

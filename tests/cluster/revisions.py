@@ -37,7 +37,7 @@ def can_upgrade_from(revision):
 def make(tree, *arguments):
     """Runs make with that tree's own defaults, ignoring the options of any make that started this process."""
     environment = {name: value for name, value in os.environ.items()
-                   if name not in ("BUILD", "MAKEFLAGS", "MAKELEVEL", "MFLAGS", "SANITIZE", "WERROR")}
+                   if name not in ("BUILD", "LTO", "MAKEFLAGS", "MAKELEVEL", "MFLAGS", "SANITIZE", "WERROR")}
     result = subprocess.run(["make", "-C", tree, "-j%d" % os.cpu_count(), *arguments], text=True,
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment,
                             check=False)

@@ -23,7 +23,7 @@ TESTS = (" check-mount TESTS='tests/mount/flock.t tests/mount/kernel.t tests/mou
 RELEASES = {
     "bullseye": [PACKAGES, MAKE + "QUICK=1" + TESTS],
     "trixie": [MAKE + "QUICK=1 demo", PACKAGES, MAKE + "QUICK=1" + TESTS, MAKE + "deb", INSTALL,
-               "LOCKFSD=build/deb/lockfs/build/gcc/lockfsd BUILD=build/gcc-quick OLD=0 tests/mount/footprint.t"],
+               "LOCKFSD=build/deb/lockfs/build/gcc-lto/lockfsd BUILD=build/gcc-quick OLD=0 tests/mount/footprint.t"],
     "testing": [PACKAGES + " clang", MAKE + TESTS, MAKE + "CC=clang CFLAGS=-O0"],
 }
 
