@@ -23,8 +23,7 @@ import tempfile
 import time
 
 REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-DAEMON_IN_TREE = "/build/gcc/lockfsd"
-LOCKFSD = os.path.abspath(os.environ.get("LOCKFSD") or REPOSITORY + DAEMON_IN_TREE)
+LOCKFSD = os.path.abspath(os.environ.get("LOCKFSD") or REPOSITORY + "/build/gcc-lto/lockfsd")
 BUILD = os.path.abspath(os.environ.get("BUILD") or os.path.dirname(LOCKFSD))
 sys.path.append(REPOSITORY + "/tests/cluster")  # for slow_network.py, everyday_commands.py and revisions.py
 import revisions
@@ -267,16 +266,25 @@ def lockfsd(name, *wrapper, **named):
     return Server([*argv, *(["--alone"] if wrapper else []), mount], mount, wrapper).wait_mounted(**named)
 
 
+def build_folder(tree):
+    """Returns the folder of that tree in which `make LTO=1` builds. Up to release 0.12.0, make ignores LTO=1, and
+    always optimises the daemon at link time."""
+    with open(tree + "/Makefile") as file:
+        return "build/gcc-lto" if "$(LTO)" in file.read() else "build/gcc"
+
+
 def older_daemon(revision):
-    """Returns the path of an older lockfsd. `revision` is a commit to build, or a tree that is already built."""
+    """Returns the path of an older lockfsd. `revision` is a commit to build, or a tree that is built with LTO=1."""
     if os.path.isdir(revision):
-        if not os.path.exists(revision + DAEMON_IN_TREE):
-            raise RuntimeError("there is no %s" % (revision + DAEMON_IN_TREE))
-        return os.path.abspath(revision) + DAEMON_IN_TREE
-    tree = base() + "/old"
-    revisions.unpack(revision, tree)
-    revisions.make(tree, "all")
-    return tree + DAEMON_IN_TREE
+        tree = os.path.abspath(revision)
+    else:
+        tree = base() + "/old"
+        revisions.unpack(revision, tree)
+        revisions.make(tree, "LTO=1", "all")
+    daemon = "%s/%s/lockfsd" % (tree, build_folder(tree))
+    if not os.path.exists(daemon):
+        raise RuntimeError("there is no %s: run `make LTO=1` in that tree" % daemon)
+    return daemon
 
 
 def noop_server(syncs=False):
