@@ -143,6 +143,7 @@ def installation(machine):
 def test():
     nodes = list(c.Cluster())
     first, second, third = (Machine(node, nodes[0].host) for node in nodes)
+    s.check_lto(first.root + "/sbin/lockfsd", "the daemon of the archive")
     make_cluster(first, second)
     holder = lock_and_live_restart(first, second)
     reports(first, second)

@@ -37,6 +37,7 @@ def digests(node):
 
 def test():
     folders = {name: s.archive(name, t.base() + "/" + name) for name in ("arm64", "amd64")}
+    s.check_lto(folders["arm64"] + "/sbin/lockfsd", "the daemon for arm64")
     cluster = c.Cluster(*PATIENT, always=["--unguarded"])
     arm, first, second = cluster
     for node in cluster:

@@ -6,6 +6,7 @@ daemon is restarted, and must never get a local lock. The image's `lockfs` must 
 """
 
 import image_test as i
+import system_test as s
 from image_test import t
 
 # The options of "Containers" in docs/recipes.md.
@@ -81,6 +82,8 @@ def test():
     first.check("podman exec lockfsd lockfs init", "lockfs init begins a cluster in the container")
     tokens = [first.check(TOKEN, "a container that was there before the daemon gets a lock, as an ordinary user")]
     check_empty_image(first)
+    first.must("podman cp lockfsd:/usr/sbin/lockfsd " + t.base())
+    s.check_lto(t.base() + "/lockfsd", "the daemon of the image")
 
     second.environment["LOCKFS_JOIN_TOKEN"] = first.must("podman exec lockfsd lockfs member add --learner --print-only")
     second.must(DAEMON % ("-e LOCKFS_JOIN_TOKEN", "--drain-timeout 1"))

@@ -23,6 +23,7 @@ def three_nodes(boxes):
     for box in boxes:
         t.ok("lockfs init" in box.check(install), "the installation says what to do next")
         refuses(box, "after the installation")
+    s.check_lto(first.path("/usr/sbin/lockfsd"), "the daemon of the package")
     first.check(init)
     first.check("flock -n /locks/first.lock true")
     first.run("mkdir /locks/job; systemd-run -u holder lockfs run /locks/job -- sleep infinity")

@@ -29,8 +29,7 @@ WORKER = "awk '/^pid / { print $2 }' /locks/.lockfs/status"
 
 
 def build():
-    s.must("make", "-C", t.REPOSITORY, "rpm", "QUICK=1", "WERROR=1",
-           "ARGS=--nodeps --define 'optflags -O1 -g1'")
+    s.must("make", "-C", t.REPOSITORY, "rpm", "WERROR=1", "ARGS=--nodeps --define 'optflags -O1 -g1'")
     package, = glob.glob(t.REPOSITORY + "/build/lockfs-[0-9]*.rpm")
     said = t.run(["rpmlint", package, t.REPOSITORY + "/packaging/rpm/lockfs.spec"], 300).stdout
     findings = [line for line in re.findall(r"^.*: [EW]: .*", said, re.M) if not set(line.split()) & set(EXPECTED)]
@@ -47,6 +46,7 @@ def test():
     box.check("apt-get -y install --no-install-recommends " + LIBRARIES, "rpm and the libraries are installed")
 
     t.ok("lockfs init" in box.check("rpm -i --nodeps lockfs.rpm"), "the installation says what to do next")
+    s.check_lto(box.path("/usr/sbin/lockfsd"), "the daemon of the RPM")
     box.check("systemctl is-enabled lockfsd; test -d /locks; ! flock -n /locks/x true",
               "/locks refuses locks after the installation")
     box.check("lockfs init; echo '# mine' >>/etc/lockfs/lockfsd.conf; systemd-run -u holder lockfs run /locks/job sleep 9999")

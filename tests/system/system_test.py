@@ -39,6 +39,14 @@ def must(*argv, **named):
     return result.stdout
 
 
+def check_lto(program, name):
+    """Checks that gcc has optimised the program at link time. The Makefile has gcc record its options in a section that
+    strip keeps. The record begins with the language that was compiled, which is GIMPLE only at link time."""
+    record = must("readelf", "--string-dump=.GCC.command.line", program)
+    if not t.ok("GNU GIMPLE" in record, name + " was built with link-time optimisation"):
+        t.note(record)
+
+
 def package():
     return glob.glob(t.REPOSITORY + "/build/lockfs_*.deb")[0]
 
