@@ -68,9 +68,11 @@ struct checkpoint_array {
     uint32_t number;
     const char *copies; /* the array's copy in the image; NULL before the first commit */
     size_t item_bytes;
-#if HAS_ASAN
-    const struct slab *slab; /* NULL if the array is not a slab */
-#endif
+    struct slab *slab; /* NULL unless the array has the items of a slab */
+    /* An image of release 0.12.0 lacks the field for a slab's `in_use`, and has the head of a list
+     * of its free items instead. In our own images that is always 0. */
+    uint64_t in_use_name;
+    uint32_t free_head;
 };
 
 struct checkpoint {
@@ -179,19 +181,24 @@ struct checkpoint_array *checkpoint_add_array(struct checkpoint *checkpoint, con
 void checkpoint_add_slab(struct checkpoint *checkpoint, const char *name, struct slab *slab,
                          const struct checkpoint_member *members)
 {
-    /* Require a registered member to cover an item's first four bytes. A free item keeps its
-     * free-list link there, and only registered members are loaded. */
-    assert(!members || (members->offset == 0 && members->bytes >= sizeof slab->free_head));
-    slab->checkpointed = checkpoint_add_array(checkpoint, name, slab->items, slab->item_bytes,
-                                              slab->capacity + 1, members);
-#if HAS_ASAN
-    slab->checkpointed->slab = slab;
-#endif
+    static const struct checkpoint_member word[] = {{"slots_in_use", 0, 8}, {NULL, 0, 0}};
+    /* Require a registered member to cover an item's first four bytes. Release 0.12.0 keeps the
+     * link of its free list there, and only registered members are loaded. */
+    assert(!members || (members->offset == 0 && members->bytes >= sizeof(uint32_t)));
+    struct checkpoint_array *items = checkpoint_add_array(
+        checkpoint, name, slab->items, slab->item_bytes, slab->capacity + 1, members);
+    items->slab = slab;
+    items->in_use_name = name_of(name, word->name);
+    slab->checkpointed = items;
+    slab->in_use_checkpointed = checkpoint_add_array(
+        checkpoint, name, slab->in_use, sizeof *slab->in_use, slab_words(slab->capacity), word);
     CHECKPOINT_VALUE(checkpoint, name, slab, used);
     CHECKPOINT_VALUE(checkpoint, name, slab, touched);
-    CHECKPOINT_VALUE(checkpoint, name, slab, free_head);
+    CHECKPOINT_VALUE(checkpoint, name, items, free_head);
     for (uint32_t slot = 1; slot <= slab->touched; slot++)
         checkpoint_mark(slab->checkpointed, slot);
+    for (uint32_t i = 0; i < slab_words(slab->touched); i++)
+        checkpoint_mark(slab->in_use_checkpointed, i);
 }
 
 void checkpoint_add_index(struct checkpoint *checkpoint, const char *name, struct index *index)
@@ -362,7 +369,7 @@ static void put_item(struct checkpoint *checkpoint, uint32_t array, uint32_t ite
         put_words(checkpoint, at, from, bytes / 8);
 }
 
-/* A free item is copied too, because it contains a link of the free list and its tombstone. */
+/* A free item is copied too, so that it becomes zero in the image as well. */
 static void put_used_or_free_item(struct checkpoint *checkpoint, uint32_t array, uint32_t item)
 {
 #if HAS_ASAN
@@ -415,8 +422,13 @@ void checkpoint_commit(struct checkpoint *checkpoint, struct checkpoint_image *i
     take_marked(checkpoint, put_used_or_free_item);
     if (checkpoint->sum != image->words[SUM_AT])
         put(checkpoint, SUM_AT, checkpoint->sum);
-    /* Emptying the undo log is the commit point. */
+    const size_t logged =
+        image->undo_count == UNDO_OVERFLOW ? LIMIT_CHECKPOINT_UNDO_WORDS : image->undo_count;
+    /* Emptying the undo log is the commit point. Only then may its entries be zeroed, which allows
+     * the pages of a long log to be returned to the kernel. */
     *(volatile uint64_t *)&image->undo_count = 0;
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
+    memset(&image->words[checkpoint->layout.undo_at], 0, 2 * logged * 8);
     if (!checkpoint->logs_undo) {
         image->layout = checkpoint->layout;
         image->layout_sum = hash_bytes(0, &image->layout, sizeof image->layout);
@@ -450,7 +462,7 @@ bool checkpoint_can_load(const struct checkpoint *checkpoint, const struct check
         if (ours->array == ARRAYS)
             continue;
         /* Refuse the image if its array is larger than ours, or if its first struct member is not
-         * first in this build. That member holds the link of a slab's free list. */
+         * first in this build. In release 0.12.0, that member holds the link of a free list. */
         if ((theirs->offset == 0 && ours->offset != 0) ||
             checkpoint->layout.arrays[ours->array].count <
                 image->layout.arrays[theirs->array].count)
@@ -542,17 +554,35 @@ static void load_array(struct checkpoint *checkpoint, const struct checkpoint_im
     }
 }
 
-#if HAS_ASAN
-/* The image does not record what was poisoned, so this derives it from a slab's free list. */
-static void poison_free_items(const struct slab *slab)
+/* Derives `in_use` from a free list of release 0.12.0, which is linked through the first four bytes
+ * of the items, and zeroes these items. */
+static void convert_free_list(struct checkpoint_array *array)
 {
-    UNPOISON(slab->items, ((size_t)slab->touched + 1) * slab->item_bytes);
-    for (uint32_t slot = slab->free_head, next; slot; slot = next) {
-        memcpy(&next, slab->items + (size_t)slot * slab->item_bytes, sizeof next);
-        slab_poison(slab, slot, slot);
+    const struct slab *slab = array->slab;
+    for (uint32_t bit = 0; bit < slab->touched; bit++) {
+        slab->in_use[bit / 64] |= bit_of(bit);
+        checkpoint_mark(slab->in_use_checkpointed, bit / 64);
+    }
+    for (uint32_t slot; (slot = array->free_head);) {
+        assert(slab_has(slab, slot));
+        slab->in_use[(slot - 1) / 64] &= ~bit_of(slot - 1);
+        memcpy(&array->free_head, item_at(array->checkpoint, array->number, slot), sizeof slot);
+        clear_item(array->checkpoint, array->number, slot);
     }
 }
-#endif
+
+/* Restores what the image does not record about a slab whose arrays and values are loaded. */
+static void complete_slab(struct checkpoint_array *array, const struct checkpoint_image *image)
+{
+    struct slab *slab = array->slab;
+    slab->full_words = 0;
+    UNPOISON(slab->items, ((size_t)slab->touched + 1) * slab->item_bytes);
+    if (!find(&image->layout, array->in_use_name))
+        convert_free_list(array);
+    for (uint32_t slot = 1; HAS_ASAN && slot <= slab->touched; slot++)
+        if (!slab_has(slab, slot))
+            slab_poison(slab, slot, slot);
+}
 
 void checkpoint_load(struct checkpoint *checkpoint, const struct checkpoint_image *image)
 {
@@ -566,9 +596,7 @@ void checkpoint_load(struct checkpoint *checkpoint, const struct checkpoint_imag
     }
     for (uint32_t array = 0; array < image->layout.arrays_count; array++)
         load_array(checkpoint, image, array);
-#if HAS_ASAN
     for (uint32_t array = 0; array < checkpoint->layout.arrays_count; array++)
         if (checkpoint->arrays[array].slab)
-            poison_free_items(checkpoint->arrays[array].slab);
-#endif
+            complete_slab(&checkpoint->arrays[array], image);
 }

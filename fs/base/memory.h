@@ -6,6 +6,9 @@
  * each other by slot number (a uint32_t, where 0 means none) rather than by pointer, so the same
  * events produce the same bytes on every node.
  *
+ * Free slots and empty buckets contain only zeros. So the I/O layer can return unused memory to the
+ * kernel without knowing these containers: it releases pages of zeros (fs/io/os/zero_pages.h).
+ *
  * Under ASan, free slots and a gap after each table are poisoned, so that an access is reported.
  */
 #ifndef FS_BASE_MEMORY_H
@@ -35,51 +38,57 @@ void checkpoint_mark(struct checkpoint_array *array, uint32_t item);
 /* A pool of equally sized items, addressed by slot numbers from 1 to `capacity`. */
 struct slab {
     char *items;
-    struct checkpoint_array *checkpointed; /* NULL if the slab is not part of a checkpoint */
+    /* Bit N is set if slot N + 1 is in use. The words after the one for `touched` are undefined. */
+    uint64_t *in_use;
+    /* `items` and `in_use` as arrays of a checkpoint; NULL if the slab is not part of one. */
+    struct checkpoint_array *checkpointed;
+    struct checkpoint_array *in_use_checkpointed;
     uint64_t *visits; /* counts accesses to items, as a measure of the work done; may be NULL */
     uint64_t secret;  /* randomizes the shape of range trees (range_tree.h) */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;
-    uint32_t touched; /* the highest slot ever used; memory beyond it was never written */
-    uint32_t free_head;
-#if HAS_ASAN
-    size_t tombstone_at, tombstone_bytes;
-#endif
+    uint32_t touched;    /* the highest slot ever used; memory beyond it was never written */
+    uint32_t full_words; /* at least this many words at the start of `in_use` have no free slot */
 };
+
+/* Returns how many words of `in_use` cover the slots from 1 to `last`. */
+static inline uint32_t slab_words(uint32_t last)
+{
+    return last / 64 + (last % 64 != 0);
+}
 
 void slab_layout(struct slab *slab, struct arena *arena, size_t item_bytes, uint32_t capacity);
 
-/* Allocates a zeroed item and returns its slot, or 0 if the slab is full. slab_give() frees it. */
+/* Allocates a zeroed item and returns its slot, or 0 if the slab is full. It takes the lowest free
+ * slot, so that the pages which a peak has filled stay empty afterwards. */
 uint32_t slab_take(struct slab *slab);
+/* Frees an item, and zeroes it. A free item must not be accessed. */
 void slab_give(struct slab *slab, uint32_t slot);
 
-/*
- * A free item must not be accessed. The exception is its tombstone: the members from `first` to
- * `last`, from which a scan of all slots can tell that the item is free. Call SLAB_TOMBSTONE()
- * after slab_layout() if the items have one. Note that slab_give() overwrites the first four bytes.
- *
- * slab_poison() poisons the items from `first` to `last`, except for their tombstones. It is for
- * code that frees items without slab_give().
- */
-#if HAS_ASAN
-#define SLAB_TOMBSTONE(slab, type, first, last)                                                    \
-    ((slab)->tombstone_at = offsetof(type, first),                                                 \
-     (slab)->tombstone_bytes =                                                                     \
-         offsetof(type, last) + sizeof(((type *)0)->last) - offsetof(type, first))
+/* Whether `slot`, which may be any number, is in use. */
+static inline bool slab_has(const struct slab *slab, uint32_t slot)
+{
+    const uint32_t bit = slot - 1;
+    return bit < slab->touched && slab->in_use[bit / 64] >> bit % 64 & 1;
+}
+
+/* Returns the lowest slot in use that is higher than `after`, or 0 if there is none. */
+uint32_t slab_next(const struct slab *slab, uint32_t after);
+/* Advances `*cursor`, which starts at 0, to the next slot in use. At the end it returns false, and
+ * leaves the cursor as it is. */
+bool slab_advance(const struct slab *slab, uint32_t *cursor);
+/* Loops over the slots in use, in ascending order. The body may free any of them. */
+#define EACH_SLOT(slot, slab) for (uint32_t slot = 0; ((slot) = slab_next(slab, slot));)
+
+/* Poisons the items from `first` to `last`. It is for code that discards items without
+ * slab_give(). */
 static inline void slab_poison(const struct slab *slab, uint32_t first, uint32_t last)
 {
-    for (uint32_t slot = first; slot <= last && slot <= slab->capacity; slot++) {
-        const char *item = slab->items + (size_t)slot * slab->item_bytes;
-        POISON(item, slab->item_bytes);
-        UNPOISON(item + slab->tombstone_at, slab->tombstone_bytes);
-    }
+    if (first <= last && last <= slab->capacity)
+        POISON(slab->items + (size_t)first * slab->item_bytes,
+               ((size_t)last - first + 1) * slab->item_bytes);
 }
-#else
-#define SLAB_TOMBSTONE(slab, type, first, last)                                                    \
-    ((void)(offsetof(type, first) + offsetof(type, last)))
-#define slab_poison(slab, first, last) ((void)(slab))
-#endif
 
 static inline void *slab_at(const struct slab *slab, uint32_t slot)
 {

@@ -28,7 +28,6 @@ void quota_layout(struct quota *quota, struct arena *arena, uint32_t capacity)
 {
     quota->capacity = capacity;
     slab_layout(&quota->users, arena, sizeof(struct user), LIMIT_USERS);
-    SLAB_TOMBSTONE(&quota->users, struct user, used, used);
     index_layout(&quota->by_uid, arena, &quota->users, offsetof(struct user, by_uid));
 }
 
@@ -44,14 +43,18 @@ uint32_t quota_used_by(const struct quota *quota, uint32_t uid)
 
 bool quota_walk(const struct quota *quota, uint32_t *cursor, uint32_t *ret_uid)
 {
-    while (*cursor <= quota->users.touched) {
-        const uint32_t slot = (*cursor)++;
-        if (slot ? user_at(quota, slot)->used : quota->used_by_root) {
-            *ret_uid = slot ? user_at(quota, slot)->uid : 0;
-            return true;
-        }
+    if (*cursor == 0 && quota->used_by_root) {
+        *cursor = 1;
+        *ret_uid = 0;
+        return true;
     }
-    return false;
+    /* The cursor is the next slot to look at, and 0 stands for root. */
+    const uint32_t slot = slab_next(&quota->users, *cursor ? *cursor - 1 : 0);
+    if (!slot)
+        return false;
+    *cursor = slot + 1;
+    *ret_uid = user_at(quota, slot)->uid;
+    return true;
 }
 
 bool quota_fits(uint64_t capacity, uint64_t used, uint64_t wanted)
@@ -111,15 +114,15 @@ void quota_give(struct quota *quota, uint32_t uid, uint32_t count)
 void quota_clear(struct quota *quota)
 {
     index_clear(&quota->by_uid);
-    slab_poison(&quota->users, 1, quota->users.touched);
-    quota->users.used = quota->users.touched = quota->users.free_head = 0;
+    EACH_SLOT (slot, &quota->users)
+        slab_give(&quota->users, slot);
     quota->used = quota->used_by_root = quota->used_by_crowd = 0;
 }
 
 bool quota_is_sound(const struct quota *quota)
 {
     uint64_t sum = (uint64_t)quota->used_by_root + quota->used_by_crowd;
-    for (uint32_t slot = 1; slot <= quota->users.touched; slot++)
+    EACH_SLOT (slot, &quota->users)
         sum += user_at(quota, slot)->used;
     return sum == quota->used;
 }

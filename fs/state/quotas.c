@@ -98,8 +98,8 @@ uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, en
 bool lock_table_walk_accounts(const struct lock_table *table, uint32_t *cursor,
                               uint32_t *ret_account)
 {
-    while (*cursor < table->usages.touched)
-        if (is_of_account(usage_at(table, ++*cursor))) {
+    while (slab_advance(&table->usages, cursor))
+        if (is_of_account(usage_at(table, *cursor))) {
             *ret_account = usage_at(table, *cursor)->who;
             return true;
         }
@@ -205,7 +205,7 @@ void lock_table__refund(struct lock_table *table, struct charged_user charged_us
 uint64_t lock_table__usage_digest(const struct lock_table *table)
 {
     uint64_t sum = 0; /* a sum does not depend on the order of the slots */
-    for (uint32_t slot = 1; slot <= table->usages.touched; slot++) {
+    EACH_SLOT (slot, &table->usages) {
         const struct usage *usage = usage_at(table, slot);
         for (uint64_t pool = 0; is_of_account(usage) && pool < TABLE_POOLS; pool++)
             sum += hash_number((pool + 1) << 32 | usage->who) * usage->used[pool];

@@ -124,7 +124,6 @@ void lock_table__drop_empty_sessions(struct lock_table *table)
         if (is_deletable(session)) {
             index_remove(&table->sessions_by_node, hash_number(session->node), slot);
             list_remove(&table->sessions, in_order, &table->sessions_in_order, slot);
-            session->node = 0;
             slab_give(&table->sessions, slot);
         }
         slot = next;

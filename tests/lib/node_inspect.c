@@ -45,7 +45,7 @@ static uint32_t locks_named(const struct node *node, uint32_t name)
 {
     uint32_t count = 0;
 
-    for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
+    EACH_SLOT (slot, &node->requests->tree.inodes) {
         const struct kernel_inode *lock = tree_inode(&node->requests->tree, slot);
         count += lock != NULL && lock->trusted_name == name;
     }
@@ -56,15 +56,14 @@ uint32_t node_inspect_files(const struct node *node)
 {
     uint32_t count = 0;
 
-    for (uint32_t slot = 1; slot <= node->requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &node->requests->handles) {
         const struct handle *handle = local__handle_at(node->requests, slot);
         count += handle->type == HANDLE_FILE;
     }
-    for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
+    EACH_SLOT (slot, &node->requests->tree.inodes) {
         const struct kernel_inode *inode = tree_at(&node->requests->tree, slot);
-        if (inode->lookups != 0 || inode->pins != 0)
-            count += inode->parent != 0 &&
-                     (inode->lookups != 0 || inode->pins > locks_named(node, slot));
+        count +=
+            inode->parent != 0 && (inode->lookups != 0 || inode->pins > locks_named(node, slot));
     }
     return count;
 }

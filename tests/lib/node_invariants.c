@@ -37,8 +37,6 @@ struct audit {
     const struct requests *requests;
     const char *broken;
     /* Arrays indexed by slab slot. */
-    bool *is_handle;
-    bool *is_inode;
     struct handle_uses *handles;
     struct inode_uses *inodes;
     uint32_t *fence_uses;
@@ -70,19 +68,27 @@ static void *zeros_for(const struct slab *slab, size_t bytes)
     return array;
 }
 
-/* Returns for each slot whether it is in use. The caller frees the array. */
-static bool *find_used(struct audit *audit, const struct slab *slab)
+/* Whether a free item contains only zeros, as it must for its page to be returned to the kernel. */
+static bool is_zeroed(const struct slab *slab, uint32_t slot)
 {
-    bool *is_used = zeros_for(slab, sizeof *is_used);
-    uint32_t used = slab->touched;
-    uint32_t slot = slab->free_head;
-    memset(is_used + 1, true, slab->touched);
-    for (; slot && slot <= slab->touched && is_used[slot]; used--) {
-        is_used[slot] = false;
-        unchecked_copy(&slot, peek(slab, slot), sizeof slot);
+    static const char zeros[1024];
+    char copy[sizeof zeros];
+    assert(slab->item_bytes <= sizeof copy);
+    unchecked_copy(copy, peek(slab, slot), slab->item_bytes);
+    return memcmp(copy, zeros, slab->item_bytes) == 0;
+}
+
+/* Checks a slab's counters and its free slots. */
+static void check_slab(struct audit *audit, const struct slab *slab)
+{
+    uint32_t used = 0;
+    for (uint32_t slot = 1; slot <= slab->touched; slot++) {
+        if (slab_has(slab, slot))
+            used++;
+        else
+            REQUIRE(slot > slab->full_words * 64 && is_zeroed(slab, slot));
     }
-    REQUIRE(!slot && used == slab->used);
-    return is_used;
+    REQUIRE(used == slab->used);
 }
 
 static uint32_t length_of(struct audit *audit, const struct slab *slab, size_t offset,
@@ -111,7 +117,7 @@ static uint64_t chunks_for(size_t bytes)
 
 static uint32_t inode_slot(struct audit *audit, uint32_t slot)
 {
-    const bool inode_exists = slot <= audit->requests->tree.inodes.touched && audit->is_inode[slot];
+    const bool inode_exists = !slot || slab_has(&audit->requests->tree.inodes, slot);
     REQUIRE(inode_exists);
     return inode_exists ? slot : 0;
 }
@@ -126,8 +132,7 @@ static uint32_t handle_slot(const struct audit *audit, uint64_t number)
 {
     const struct slab *handles = &audit->requests->handles;
     const uint32_t slot = (uint32_t)number;
-    return slot <= handles->touched && audit->is_handle[slot] &&
-                   ((const struct handle *)peek(handles, slot))->number == number
+    return slab_has(handles, slot) && ((const struct handle *)peek(handles, slot))->number == number
                ? slot
                : 0;
 }
@@ -154,7 +159,7 @@ static void check_summary(struct audit *audit, uint32_t slot, const struct handl
     const struct handle_summary summary = summary_of(audit, slot);
     if (summary.flags & SUMMARY_CHANGED)
         return;
-    const bool is_free = handle->state == HANDLE_FREE;
+    const bool is_free = !slab_has(&audit->requests->handles, slot);
     REQUIRE(summary.ttl_ms == (!is_free && local__handle_holds(handle) ? handle->ttl_ms : 0));
     REQUIRE(summary.covered_ttl_ms == summary.ttl_ms || summary.due_ms);
     if (is_free)
@@ -169,7 +174,7 @@ static void check_summary(struct audit *audit, uint32_t slot, const struct handl
 static void use_fence(struct audit *audit, const struct handle *handle, uint32_t row)
 {
     const struct slab *records = &audit->requests->fencing->records;
-    REQUIRE(row <= records->touched);
+    REQUIRE(!row || slab_has(records, row));
     if (!row || audit->broken)
         return;
     const struct fence_record *record = peek(records, row);
@@ -240,14 +245,12 @@ static uint32_t processes_of(const struct handle *handle)
 static void check_claimants(struct audit *audit, uint32_t processes)
 {
     const struct requests *requests = audit->requests;
-    bool *is_used = find_used(audit, &requests->claimants);
     uint32_t handles = 0;
     uint32_t released = 0;
-    for (uint32_t slot = 1; slot <= requests->claimants.touched; slot++) {
+    check_slab(audit, &requests->claimants);
+    EACH_SLOT (slot, &requests->claimants) {
         const struct claimant *claimant = peek(&requests->claimants, slot);
         uint32_t holding = 0;
-        if (!is_used[slot])
-            continue;
         for (size_t user = 0; user < HANDLE_USERS; user++) {
             uint64_t token = 0;
             for (uint32_t at = claimant->handles.as[user].head; at && !audit->broken; handles++) {
@@ -265,7 +268,6 @@ static void check_claimants(struct audit *audit, uint32_t processes)
     REQUIRE(handles == processes);
     REQUIRE(requests->claimants_by_process.count == requests->claimants.used);
     REQUIRE(requests->claimants_by_released.count == released);
-    free(is_used);
 }
 
 static void check_handles(struct audit *audit)
@@ -277,10 +279,8 @@ static void check_handles(struct audit *audit)
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
         const struct handle *handle = peek(&requests->handles, slot);
         check_summary(audit, slot, handle);
-        if (!audit->is_handle[slot]) {
-            REQUIRE(handle->state == HANDLE_FREE && !handle->type);
+        if (!slab_has(&requests->handles, slot))
             continue;
-        }
         check_handle(audit, slot, handle);
         count.fcntl += check_claims(audit, handle);
         count.open += handle_is_open(handle);
@@ -462,22 +462,18 @@ static void check_inodes(struct audit *audit)
 {
     const struct tree *tree = &audit->requests->tree;
     audit->inodes[TREE_ROOT].pins++;
-    for (uint32_t slot = 1; slot <= tree->inodes.touched; slot++) {
+    EACH_SLOT (slot, &tree->inodes) {
         const struct kernel_inode *inode = peek(&tree->inodes, slot);
-        if (!audit->is_inode[slot])
-            continue;
         REQUIRE(!inode->parent || !inode->trusted_name);
         if (inode->parent || inode->trusted_name)
             audit->inodes[inode_slot(audit, inode->parent | inode->trusted_name)].pins++;
         audit->name_chunks += chunks_for(inode->name_len);
     }
-    for (uint32_t slot = 1; slot <= tree->inodes.touched; slot++) {
+    EACH_SLOT (slot, &tree->inodes) {
         const struct kernel_inode *inode = peek(&tree->inodes, slot);
         const struct inode_uses *uses = &audit->inodes[slot];
-        REQUIRE(audit->is_inode[slot] == (inode->lookups || inode->pins));
+        REQUIRE(inode->lookups || inode->pins);
         REQUIRE(inode->pins == uses->pins);
-        if (!audit->is_inode[slot])
-            continue;
         REQUIRE(inode->opens == uses->opens && inode->writers == uses->writers);
         REQUIRE(inode->fcntl_requests == uses->fcntl_requests);
         REQUIRE(inode->waits_proposed == uses->waits_proposed);
@@ -489,15 +485,13 @@ static void check_inodes(struct audit *audit)
 static void check_fences(struct audit *audit)
 {
     const struct fencing *fences = audit->requests->fencing;
-    bool *is_used = find_used(audit, &fences->records);
     uint32_t killing = 0;
     uint32_t live_lockfiles = 0;
     uint32_t unused = 0;
-    for (uint32_t row = 1; row <= fences->records.touched; row++) {
+    check_slab(audit, &fences->records);
+    EACH_SLOT (row, &fences->records) {
         const struct fence_record *record = peek(&fences->records, row);
-        REQUIRE(is_used[row] == (record->fence.id != 0));
-        if (!is_used[row])
-            continue;
+        REQUIRE(record->fence.id);
         if (record->fence.kind == FENCE_LOCKFILE)
             REQUIRE(record->uses <= 1);
         else
@@ -509,7 +503,6 @@ static void check_fences(struct audit *audit)
     REQUIRE(fences->killing == killing && fences->live_lockfiles == live_lockfiles);
     REQUIRE(fences->by_key.count == fences->records.used);
     REQUIRE(LENGTH(&fences->records, struct fence_record, in_unused, fences->unused) == unused);
-    free(is_used);
 }
 
 /* Records that no other record refers to */
@@ -564,8 +557,8 @@ const char *node_broken_invariant(const struct node *node)
     if (node->step.failed || !is_due(requests))
         return NULL;
     struct audit audit = {.requests = requests};
-    audit.is_handle = find_used(&audit, &requests->handles);
-    audit.is_inode = find_used(&audit, &requests->tree.inodes);
+    check_slab(&audit, &requests->handles);
+    check_slab(&audit, &requests->tree.inodes);
     audit.handles = zeros_for(&requests->handles, sizeof *audit.handles);
     audit.inodes = zeros_for(&requests->tree.inodes, sizeof *audit.inodes);
     audit.fence_uses = zeros_for(&requests->fencing->records, sizeof *audit.fence_uses);
@@ -577,8 +570,6 @@ const char *node_broken_invariant(const struct node *node)
     check_inodes(&audit);
     check_fences(&audit);
     check_other_records(&audit);
-    free(audit.is_handle);
-    free(audit.is_inode);
     free(audit.handles);
     free(audit.inodes);
     free(audit.fence_uses);

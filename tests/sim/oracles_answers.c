@@ -77,7 +77,6 @@ static key_test test_key;
 static void lay_out(struct answers_oracle *oracle, struct arena *arena)
 {
     slab_layout(&oracle->watched, arena, sizeof(struct watched), WATCHED_MAX);
-    SLAB_TOMBSTONE(&oracle->watched, struct watched, key, key);
     index_layout(&oracle->by_key, arena, &oracle->watched, offsetof(struct watched, by_key));
 }
 
@@ -246,10 +245,8 @@ static void walk_lock(struct answers_oracle *oracle, const struct lock_table *ta
 
 static void conclude_walk(struct answers_oracle *oracle, const struct lock_table *table)
 {
-    for (uint32_t slot = 1; slot <= oracle->watched.touched; slot++) {
+    EACH_SLOT (slot, &oracle->watched) {
         struct watched *watched = slab_at(&oracle->watched, slot);
-        if (watched->key == 0)
-            continue;
         if (watched->name_len == 0 && watched->state != 0 && watched->next_state == 0)
             /* The walk misses unlinked files that still exist. */
             watched->next_state = hash_ordinary(table, watched->id);
@@ -261,7 +258,6 @@ static void conclude_walk(struct answers_oracle *oracle, const struct lock_table
         } else if (watched->state == 0 && watched->changed + ENDED_KEPT_ENTRIES < oracle->applied) {
             list_remove(&oracle->watched, in_order, &oracle->in_order, slot);
             index_remove(&oracle->by_key, hash_number(watched->key), slot);
-            watched->key = 0;
             slab_give(&oracle->watched, slot);
             continue;
         }

@@ -243,29 +243,24 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
         compare(inquiry, question, &request, GROUND_KEYS);
 }
 
-/* Returns a slab item that the node has never used, for temporary use. The caller must zero it
- * afterwards. */
-static void *spare_item(const struct slab *slab)
-{
-    return slab_at(slab, slab->touched);
-}
-
 /* Asks a question through a temporary handle, whose type and inode are taken from `like`. */
 static void ask_by_handle(struct inquiry *inquiry, const char *question,
                           struct node_request request, struct handle like)
 {
     struct requests *requests = &inquiry->copy;
-    struct handle *handle = spare_item(&requests->handles);
+    const uint32_t slot = slab_take(&requests->handles);
+    const uint32_t reader = slab_take(&requests->readers);
+    struct handle *handle = slab_at(&requests->handles, slot);
 
     *handle = like;
     handle->state = HANDLE_OPEN;
-    handle->control.reader = requests->readers.touched;
-    request.handle = handle->number = requests->handles.touched;
+    handle->control.reader = reader;
+    request.handle = handle->number = slot;
     if (request.op == NODE_OP_READ)
         request.read.size = NODE_DATA_BYTES;
     ask(inquiry, question, request);
-    memset(handle, 0, sizeof(*handle));
-    memset(spare_item(&requests->readers), 0, sizeof(struct reader));
+    slab_give(&requests->handles, slot);
+    slab_give(&requests->readers, reader);
 }
 
 static void ask_for_attribute(struct inquiry *inquiry, uint64_t inode, const char *name)
@@ -391,8 +386,7 @@ void inquiry_begin(struct inquiry *inquiry, struct node *node, uint64_t now_ms,
     requests->lookup_sequences = inquiry->lookup_sequences;
     requests->handles.checkpointed = requests->readers.checkpointed = requests->slots.checkpointed =
         NULL;
-    requests->handles.touched++;
-    requests->readers.touched++;
+    requests->handles.in_use_checkpointed = requests->readers.in_use_checkpointed = NULL;
 }
 
 void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum questions questions)
@@ -401,11 +395,9 @@ void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum qu
     struct lock_view lock;
     struct inode_view inode;
 
-    if (requests->handles.touched > requests->handles.capacity ||
-        requests->readers.touched > requests->readers.capacity)
+    if (requests->handles.used == requests->handles.capacity ||
+        requests->readers.used == requests->readers.capacity)
         return;
-    UNPOISON(spare_item(&requests->handles), sizeof(struct handle));
-    UNPOISON(spare_item(&requests->readers), sizeof(struct reader));
     inquiry->subject = subject;
     inquiry->questions = questions;
     /* The kernel can only ask about inodes that exist in the node's own table. */

@@ -107,9 +107,12 @@ static bool add_next_lockfile(struct page *page)
 static bool add_next_open_file(struct page *page)
 {
     const struct requests *requests = page->requests;
-    if (page->position >= requests->handles.touched)
+    const uint32_t slot =
+        page->position < UINT32_MAX ? slab_next(&requests->handles, (uint32_t)page->position) : 0;
+    if (!slot)
         return false;
-    const struct handle *handle = local__handle_at(requests, (uint32_t)++page->position);
+    page->position = slot;
+    const struct handle *handle = local__handle_at(requests, slot);
     if (handle->type != HANDLE_FILE || !handle_is_open(handle) ||
         tree_at(&requests->tree, handle->inode)->lock != page->lock ||
         (page->reader && handle->account != page->account))

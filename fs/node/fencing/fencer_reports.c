@@ -69,8 +69,7 @@ bool fencing_take_report(struct fencing *fencing, const struct fence_report *rep
     for (uint32_t i = 0; is_killed && i < report->named && i < LIMIT_FENCE_NAMED; i++)
         fencing_add_killed(fencing, process_id_of(&report->processes[i]));
     const struct fence_record *record = fencing_at(fencing, report->row);
-    if (!record || !record->fence.id || record->fence.id != report->fence.id ||
-        record->state == HOLDER_KILLED)
+    if (!record || record->fence.id != report->fence.id || record->state == HOLDER_KILLED)
         return false;
     if (report->outcome == FENCE_PAUSED)
         holder_paused(fencing, report);

@@ -35,7 +35,12 @@ static uint64_t key_of(const struct fence *fence)
 
 const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row)
 {
-    return row && row <= fencing->records.touched ? fencing__at(fencing, row) : NULL;
+    return slab_has(&fencing->records, row) ? fencing__at(fencing, row) : NULL;
+}
+
+uint32_t fencing_next_row(const struct fencing *fencing, uint32_t after)
+{
+    return slab_next(&fencing->records, after);
 }
 
 static void publish(struct fencing *fencing, uint32_t row)
@@ -196,7 +201,7 @@ void fencing_leave(struct fencing *fencing, uint32_t *row)
 {
     if (!*row)
         return;
-    assert(*row <= fencing->records.touched);
+    assert(slab_has(&fencing->records, *row));
     struct fence_record *record = fencing__at(fencing, *row);
     assert(record->uses);
     untrack(fencing, *row);
@@ -264,10 +269,9 @@ void fencing_publish(struct fencing *fencing, int64_t heard_ms)
 void fencing_republish(struct fencing *fencing)
 {
     fencing->live_lockfiles = 0;
-    for (uint32_t row = 1; row <= fencing->records.touched; row++) {
+    EACH_SLOT (row, &fencing->records) {
         fencing->live_lockfiles += fencing_is_live_lockfile(fencing__at(fencing, row));
-        if (fencing__at(fencing, row)->fence.id)
-            publish(fencing, row);
+        publish(fencing, row);
     }
 }
 

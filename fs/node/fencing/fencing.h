@@ -77,9 +77,10 @@ void fencing_add_killed(struct fencing *fencing, struct process_id process);
 
 /* The table of fences */
 
-/* Returns a row, or NULL if `row` is 0 or after the last row that was ever used. A free row has a
- * `fence.id` of 0. The pointer is valid until the end of the step. */
+/* Returns a row, or NULL if it is not in use. The pointer is valid until the end of the step. */
 const struct fence_record *fencing_at(const struct fencing *fencing, uint32_t row);
+/* Returns the lowest row in use that is higher than `after`, or 0 if there is none. */
+uint32_t fencing_next_row(const struct fencing *fencing, uint32_t after);
 /* Returns the fence row of the lockfile with this key, or 0 if it has no fence. */
 uint32_t fencing_lockfile_row(const struct fencing *fencing, uint64_t key);
 /* Whether a lockfile uses this fence, and its holder has not been killed. */

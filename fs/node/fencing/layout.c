@@ -22,7 +22,6 @@ struct fencing *fencing_layout(struct arena *arena, const struct node_limits *li
     struct fencing *fencing = taken ? taken : &counted;
     *fencing = (struct fencing){.step = NULL};
     slab_layout(&fencing->records, arena, sizeof(struct fence_record), rows_max(limits));
-    SLAB_TOMBSTONE(&fencing->records, struct fence_record, fence.id, fence.id);
     index_layout(&fencing->by_key, arena, &fencing->records, offsetof(struct fence_record, by_key));
     recent_layout(&fencing->killed_processes, arena, sizeof(struct recent),
                   fencing_recent_max(limits));

@@ -114,10 +114,11 @@ static bool is_due_or_busy(const struct requests *requests, const struct handle_
     return summary->flags & SUMMARY_BUSY || is_due(requests, summary);
 }
 
+/* `handle` is NULL for a slot that has become free. */
 static struct handle_summary summarize(struct requests *requests, struct handle *handle)
 {
     struct handle_summary summary = {0};
-    if (handle->type != HANDLE_FILE)
+    if (!handle || handle->type != HANDLE_FILE)
         return summary;
     if (handle->commands || local__waits_in_table(requests, handle))
         summary.flags |= SUMMARY_BUSY;
@@ -152,13 +153,13 @@ bool requests_lose_uncovered(struct requests *requests)
 {
     session_forget_held(requests->session);
     for (uint32_t slot = 0; (slot = local__next_handle_where(requests, is_due, slot));) {
-        struct handle *handle = local__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && local__handle_holds(handle)) {
+        struct handle *handle = local__handle_in(requests, slot);
+        if (handle && handle->type == HANDLE_FILE && local__handle_holds(handle)) {
             overrule_guard(requests, handle);
             if (deadline_ms(requests, handle) <= requests->step->now_ms)
                 inflight__handle_lose(requests, handle);
         }
-        local__set_summary(requests, slot, summarize(requests, handle));
+        local__set_summary(requests, slot, summarize(requests, local__handle_in(requests, slot)));
     }
     end_review(requests);
     return local__summary_of_all(requests).ttl_ms != 0;
@@ -169,7 +170,7 @@ void requests_note_ttls(struct requests *requests)
     struct lock_view lock;
     session_forget_ttls(requests->session);
     for (uint32_t slot = 0; (slot = local__next_handle_where(requests, is_due_or_busy, slot));) {
-        struct handle *handle = local__handle_at(requests, slot);
+        struct handle *handle = local__handle_in(requests, slot);
         const struct handle_summary summary = summarize(requests, handle);
         local__set_summary(requests, slot, summary);
         if (summary.flags & SUMMARY_BUSY &&

@@ -341,7 +341,7 @@ void inflight__handle_lose(struct requests *requests, struct handle *handle)
 
 void inflight__lose_all(struct requests *requests)
 {
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && local__handle_holds(handle))
             inflight__handle_lose(requests, handle);
@@ -351,10 +351,8 @@ void inflight__lose_all(struct requests *requests)
 void inflight__forget_commands(struct requests *requests)
 {
     assert(!requests->fcntl_records.used && !requests->inflight->granted.head);
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
-        if (handle->state == HANDLE_FREE)
-            continue;
         /* Reset the inodes' counts of commands in flight. Going through the handles reaches all
          * such inodes, because a handle lives until its last command is applied. */
         if (handle->type == HANDLE_FILE) {

@@ -24,7 +24,6 @@ void local__announcements_layout(struct announcements *all, struct arena *arena,
 {
     slab_layout(&all->files, arena, sizeof(struct watchable),
                 limits->inodes < LIMIT_WATCHABLE_FILES ? limits->inodes : LIMIT_WATCHABLE_FILES);
-    SLAB_TOMBSTONE(&all->files, struct watchable, number, number);
     index_layout(&all->by_number, arena, &all->files, offsetof(struct watchable, by_number));
 }
 
@@ -197,10 +196,10 @@ void local__check_all_watchable(struct requests *requests)
  * moved or removed by a command that this node never applied. */
 static void check_after_snapshot(struct requests *requests, uint32_t slot)
 {
+    if (!slab_has(&requests->announcements.files, slot))
+        return;
     const struct watchable *file = file_at(requests, slot);
     struct dentry_view name;
-    if (find(requests, file->number) != slot)
-        return; /* the slot is free */
     const bool has_moved =
         file->name_id && (!lock_table_get_dentry(requests->table, file->name_id, &name) ||
                           name.inode != tree_ordinary_id(file->number));

@@ -38,11 +38,8 @@ void local__set_claims_state(struct handle *handle, enum claims_state state)
 
 struct handle *local__handle(const struct requests *requests, uint64_t number)
 {
-    uint32_t slot = (uint32_t)number;
-    if (!slot || slot > requests->handles.touched)
-        return NULL;
-    struct handle *handle = local__handle_at(requests, slot);
-    return handle->state != HANDLE_FREE && handle->number == number ? handle : NULL;
+    struct handle *handle = local__handle_in(requests, (uint32_t)number);
+    return handle && handle->number == number ? handle : NULL;
 }
 
 static struct handle *make_handle(struct requests *requests, struct requester requester,
@@ -165,7 +162,6 @@ void local__handle_drop_ignoring(struct requests *requests, struct handle *handl
     uint32_t inode = handle->inode;
     uint32_t file = handle->file;
     set_handle_state(handle, HANDLE_FREE);
-    handle->type = 0;
     slab_give(&requests->handles, local__handle_slot(requests, handle));
     if (file)
         tree_unpin(&requests->tree, file);

@@ -711,6 +711,12 @@ static inline struct handle *local__handle_at(const struct requests *requests, u
     return slab_at(&requests->handles, slot);
 }
 
+/* Like local__handle_at(), but returns NULL if the slot is not in use. */
+static inline struct handle *local__handle_in(const struct requests *requests, uint32_t slot)
+{
+    return slab_has(&requests->handles, slot) ? local__handle_at(requests, slot) : NULL;
+}
+
 /* Returns the handle's slot in `handles`, counted from 1. */
 static inline uint32_t local__handle_slot(const struct requests *requests,
                                           const struct handle *handle)

@@ -14,7 +14,6 @@ enum {
 void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes)
 {
     slab_layout(&tree->inodes, arena, sizeof(struct kernel_inode), inodes);
-    SLAB_TOMBSTONE(&tree->inodes, struct kernel_inode, lookups, pins);
     chunks_layout(&tree->chunks, arena, CHUNK_DATA_BYTES, (uint64_t)inodes * CHUNKS_OF_INODE);
     index_layout(&tree->by_key, arena, &tree->inodes, offsetof(struct kernel_inode, by_key));
     index_layout(&tree->by_ino, arena, &tree->inodes, offsetof(struct kernel_inode, by_ino));
@@ -135,7 +134,7 @@ static bool is_live(const struct kernel_inode *inode)
 
 void tree_take_over(struct tree *tree)
 {
-    for (uint32_t slot = TREE_ROOT + 1; slot <= tree->inodes.touched; slot++) {
+    EACH_SLOT (slot, &tree->inodes) {
         const struct kernel_inode *inode = tree_at(tree, slot);
         if (is_live(inode) && inode->ino)
             index_add(&tree->by_ino, ino_hash(tree, inode->ino), slot);
@@ -145,7 +144,7 @@ void tree_take_over(struct tree *tree)
 struct kernel_inode *tree_inode(const struct tree *tree, uint64_t number)
 {
     uint32_t slot = tree_slot(number);
-    if (!slot || slot > tree->inodes.touched || tree_control(number) >= CONTROL_COUNT)
+    if (!slab_has(&tree->inodes, slot) || tree_control(number) >= CONTROL_COUNT)
         return NULL;
     struct kernel_inode *inode = tree_at(tree, slot);
     return is_live(inode) ? inode : NULL;
@@ -248,8 +247,6 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
     chunks_resize(&tree->chunks, &inode->name, inode->name_len, 0);
     quota_give(&tree->quota, inode->account, cost(inode->name_len));
     const uint32_t pinned = inode->parent ? inode->parent : inode->trusted_name;
-    /* tree_inode() must not find a freed slot. */
-    inode->lookups = 0;
     slab_give(&tree->inodes, slot);
     if (pinned)
         tree_unpin(tree, pinned);

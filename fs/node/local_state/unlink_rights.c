@@ -67,8 +67,9 @@ static bool list_other_openers(const struct requests *requests, const struct han
     const uint32_t others = (handle->is_writable ? file->writers : file->opens - file->writers) - 1;
     if (others > LIMIT_LOST_OPENERS)
         return false;
-    for (uint32_t slot = 1; needs->openers_count < others; slot++) {
-        assert(slot <= requests->handles.touched);
+    for (uint32_t slot = 0; needs->openers_count < others;) {
+        slot = slab_next(&requests->handles, slot);
+        assert(slot);
         const struct handle *other = local__handle_at(requests, slot);
         if (other != handle && handle_is_open(other) && other->file == handle->file &&
             other->is_writable == handle->is_writable)

@@ -115,9 +115,11 @@ static bool sweep_one(struct requests *requests)
 {
     struct lockfile_fences *fences = &requests->lockfiles->fences;
     uint64_t key = 0;
-    if (fencing_at(requests->fencing, fences->row + 1)) {
-        const struct fence *fence = &fencing_at(requests->fencing, ++fences->row)->fence;
-        key = fence->id && fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
+    const uint32_t row = fencing_next_row(requests->fencing, fences->row);
+    if (row) {
+        const struct fence *fence = &fencing_at(requests->fencing, row)->fence;
+        fences->row = row;
+        key = fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
     } else {
         fences->is_new_member = false; /* all fences from the previous daemon are reviewed now */
         if (!lock_table_walk_fences(requests->table, &fences->cursor, &key))
@@ -267,7 +269,7 @@ void lockfiles_kill_holders(struct requests *requests)
     requests->lockfiles->fences.ends_all = true;
     /* The daemon may exit after this step, so order the kills now instead of waiting for a
      * sweep. */
-    for (uint32_t row = 1; fencing_at(requests->fencing, row); row++)
+    for (uint32_t row = 0; (row = fencing_next_row(requests->fencing, row));)
         if (fencing_is_live_lockfile(fencing_at(requests->fencing, row)))
             fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);
 }

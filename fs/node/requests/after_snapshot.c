@@ -65,10 +65,8 @@ static bool has_lost_claim(const struct requests *requests, const struct handle 
 static bool lose_missing_in_doubt(struct requests *requests)
 {
     bool is_any_left = false;
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
-        if (handle->state == HANDLE_FREE)
-            continue;
         if (local__losses_of(requests, handle).ended && local__is_in_doubt(requests, handle) &&
             has_lost_claim(requests, handle))
             inflight__handle_lose(requests, handle);
@@ -82,7 +80,7 @@ static bool lose_missing_in_doubt(struct requests *requests)
  * claims are marked as lost. */
 static void leave_fences_of_upgraded(struct requests *requests)
 {
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && is_skipped(requests, handle->flock.give_back_seq))
             local__leave_fence(requests, handle, &handle->flock.fence);
@@ -127,7 +125,7 @@ static void lose_shrunk_in_doubt(struct requests *requests)
  * record who revoked a claim. */
 static void check_handles(struct requests *requests)
 {
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         const struct losses losses = local__losses_of(requests, handle);
         if (losses.ended)
@@ -136,7 +134,7 @@ static void check_handles(struct requests *requests)
             inflight__take_claims(requests, handle,
                                   losses.ended ? NODE_NOTICE_LEASE_RAN_OUT : NODE_NOTICE_FORCED,
                                   INITIATOR_UNKNOWN);
-        if (handle->state != HANDLE_FREE)
+        if (local__handle_in(requests, slot))
             local__handle_drop_unused(requests, handle);
     }
 }
@@ -159,10 +157,8 @@ static void end(struct requests *requests, struct handle *handle, enum claim_kin
 static uint64_t last_known_token(const struct requests *requests)
 {
     uint64_t known = 0;
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         const struct handle *handle = local__handle_at(requests, slot);
-        if (handle->state == HANDLE_FREE)
-            continue;
         EACH_FCNTL_RECORD (record, requests, handle)
             if (record->token > known)
                 known = record->token;
@@ -218,7 +214,7 @@ static void end_unlocked(struct requests *requests, const struct command *unlock
  * therefore stay until all requests are settled, to show that the owner relies on those bytes. */
 static void end_superseded(struct requests *requests, uint64_t known)
 {
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         if (!local__losses_of(requests, handle).ended)
             continue;
@@ -232,7 +228,7 @@ static void end_superseded(struct requests *requests, uint64_t known)
 static void end_unlinked(struct requests *requests, const struct command *unlink)
 {
     const struct initiator by = requests__initiator_of(requests, unlink);
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_FILE && handle->create.token == unlink->token) {
             end(requests, handle, CLAIM_CREATE, unlink->token, 0, CAUSE_UNLINKED, &by);

@@ -16,8 +16,8 @@ static bool is_drained(const struct handle *handle)
 /* Ends the drain early: all claims are taken from their holders. */
 static void lose_claims_to_drain(struct requests *requests)
 {
-    for (uint32_t slot = 1; slot <= requests->handles.touched && !requests->step->failed; slot++)
-        if (!is_drained(local__handle_at(requests, slot)))
+    EACH_SLOT (slot, &requests->handles)
+        if (!requests->step->failed && !is_drained(local__handle_at(requests, slot)))
             inflight__take_claims(requests, local__handle_at(requests, slot),
                                   NODE_NOTICE_NOT_WAITED_FOR, INITIATOR_UNKNOWN);
 }

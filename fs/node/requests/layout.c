@@ -16,7 +16,6 @@ static void lay_out_local(struct requests *requests, struct arena *arena,
 {
     tree_layout(&requests->tree, arena, limits->inodes);
     slab_layout(&requests->handles, arena, sizeof(struct handle), requests_handle_slots(limits));
-    SLAB_TOMBSTONE(&requests->handles, struct handle, state, type);
     slab_layout(&requests->labels, arena, sizeof(struct lockfs_label),
                 requests_handle_slots(limits));
     slab_layout(&requests->summaries, arena, sizeof(struct summary_slot),

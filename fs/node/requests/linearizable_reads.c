@@ -183,8 +183,8 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
 {
     for (uint32_t slot = 0; requests->lost_handles.count &&
                             (slot = local__next_handle_where(requests, has_loss, slot));) {
-        const struct handle *handle = local__handle_at(requests, slot);
-        if (handle->type == HANDLE_FILE && handle_is_lost(handle) &&
+        const struct handle *handle = local__handle_in(requests, slot);
+        if (handle && handle->type == HANDLE_FILE && handle_is_lost(handle) &&
             is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
             return true;
     }
@@ -206,8 +206,8 @@ static bool has_created(const struct requests *requests, const struct handle_sum
 static bool is_way_to_created_file(const struct requests *requests, uint64_t above)
 {
     for (uint32_t slot = 0; (slot = local__next_handle_where(requests, has_created, slot));) {
-        const struct handle *handle = local__handle_at(requests, slot);
-        if (can_be_unlinked(handle) &&
+        const struct handle *handle = local__handle_in(requests, slot);
+        if (handle && can_be_unlinked(handle) &&
             is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
             return true;
     }

@@ -181,7 +181,7 @@ void requests_take_over(struct requests *requests)
         index_add(&requests->inflight->granted_by_token, hash_number(request->token), at);
         at = request->in_list.next;
     }
-    for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
+    EACH_SLOT (slot, &requests->handles) {
         struct handle *handle = local__handle_at(requests, slot);
         if (handle->type == HANDLE_CONTROL && handle->control.file == CONTROL_MEMBERS)
             control__fail_member_task(requests, handle);

@@ -152,10 +152,11 @@ bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile
     assert(table->sessions.touched <= LIMIT_SESSIONS);
     if (!survey->cursor)
         memset(survey->lifetimes_ms, 0, sizeof survey->lifetimes_ms);
-    for (uint32_t steps = 0; survey->cursor < table->dentries.touched; steps++) {
+    for (uint32_t steps = 0, slot; (slot = slab_next(&table->dentries, survey->cursor)); steps++) {
         if (steps == LIMIT_TIMER_STEPS)
             return false;
-        const uint32_t session = dentry_at(table, ++survey->cursor)->lockfile.session;
+        survey->cursor = slot;
+        const uint32_t session = dentry_at(table, slot)->lockfile.session;
         if (!session)
             continue;
         const uint32_t ms = lifetime_ms(table, survey->cursor);

@@ -100,7 +100,6 @@ void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
     else
         index_remove(&table->losers_by_path, loss_hash(table, holder->node, holder->path), slot);
     lock_table__refund(table, holder->charged_user, POOL_HOLDERS, 1);
-    holder->fence.key = 0; /* lock_table_walk_fences() also visits free slots */
     slab_give(&table->holders, slot);
 }
 

@@ -385,7 +385,7 @@ bool saved_put_run(struct lock_table *table, const struct saved *saved)
 
 static void count_claims(struct lock_table *table, const struct slab *claims)
 {
-    for (uint32_t slot = 1; slot <= claims->touched; slot++) {
+    EACH_SLOT (slot, claims) {
         const struct claim *claim = slab_at(claims, slot);
         const uint32_t inode = claim->kind ? lock_table__inode_of_claim(table, claim) : 0;
         if (inode)
@@ -409,7 +409,7 @@ static bool are_inodes_complete(const struct lock_table *table)
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))
             return false;
     }
-    for (uint32_t slot = 1; slot <= table->locks.touched; slot++) {
+    EACH_SLOT (slot, &table->locks) {
         const struct lock *lock = lock_at(table, slot);
         const uint32_t top = lock_table__inode(table, lock->id);
         if ((lock->release == RELEASE_NEVER) != (top != 0))
@@ -429,7 +429,7 @@ static bool restore_end(struct lock_table *table)
 {
     count_claims(table, &table->claims);
     count_claims(table, &table->waiters);
-    for (uint32_t slot = 1; slot <= table->files.touched; slot++)
+    EACH_SLOT (slot, &table->files)
         if (!is_wanted(file_at(table, slot)))
             return false;
     for (uint32_t slot = table->manual_claims.head; slot;

@@ -29,6 +29,7 @@ struct later_item {
 struct program {
     uint32_t first;
     uint64_t end;
+    void *memory;
     struct slab items;
     struct index by_key;
     struct checkpoint *checkpoint;
@@ -48,7 +49,8 @@ static void start(struct program *program, bool later)
     struct arena arena = {zeroed(ITEMS * 64), 0};
     CHECKPOINT_MEMBERS(members, struct item, ITEM);
     CHECKPOINT_MEMBERS(later_members, struct later_item, LATER_ITEM);
-    *program = (struct program){.checkpoint = checkpoint_init(zeroed(checkpoint_size()))};
+    *program = (struct program){.memory = arena.base,
+                                .checkpoint = checkpoint_init(zeroed(checkpoint_size()))};
     slab_layout(&program->items, &arena, later ? sizeof(struct later_item) : sizeof(struct item),
                 ITEMS);
     index_layout(&program->by_key, &arena, &program->items,
@@ -70,7 +72,7 @@ static void commit(struct program *program)
 
 static void stop(struct program *program)
 {
-    free(program->items.items);
+    free(program->memory);
     free(program->checkpoint);
     free(program->image);
 }
@@ -256,6 +258,80 @@ static void test_undo_limit(void)
     }
 }
 
+/* Makes the image that release 0.12.0 writes for a slab of five items. `links` has the first four
+ * bytes of each slot. Returns the slots that a new build finds in use, as bits. */
+static unsigned load_old_slab(const uint64_t links[6], uint32_t used, uint32_t free_head,
+                              uint32_t *ret_next_slot)
+{
+    struct item items[ITEMS + 1] = {{0}};
+    uint32_t touched = 5;
+    struct checkpoint *old = checkpoint_init(zeroed(checkpoint_size()));
+    CHECKPOINT_MEMBERS(members, struct item, ITEM);
+    struct checkpoint_array *array =
+        checkpoint_add_array(old, "items", items, sizeof *items, ITEMS + 1, members);
+    checkpoint_add_value(old, "items", "used", &used, sizeof used);
+    checkpoint_add_value(old, "items", "touched", &touched, sizeof touched);
+    checkpoint_add_value(old, "items", "free_head", &free_head, sizeof free_head);
+    for (uint32_t slot = 1; slot <= touched; slot++) {
+        items[slot] = (struct item){.key = links[slot], .by_key.hash = 1};
+        checkpoint_mark(array, slot);
+    }
+    struct checkpoint_image *image = zeroed(checkpoint_image_size(old));
+    checkpoint_commit(old, image);
+
+    /* The slab is passed on once more, since the first new build must not leave a free list. */
+    struct program first, second;
+    unsigned in_use = 0;
+    start(&first, true);
+    start(&second, true);
+    assert(checkpoint_can_load(first.checkpoint, image, checkpoint_image_size(old)));
+    checkpoint_load(first.checkpoint, image);
+    commit(&first);
+    checkpoint_load(second.checkpoint, first.image);
+    EACH_SLOT (slot, &second.items)
+        in_use |= 1u << slot;
+    *ret_next_slot = slab_take(&second.items);
+    stop(&first);
+    stop(&second);
+    free(image);
+    free(old);
+    return in_use;
+}
+
+static void test_free_lists(void)
+{
+    uint32_t next;
+    tap_ok(load_old_slab((uint64_t[]){0, 9, 0, 9, 2, 4}, 2, 5, &next) == 0x0a && next == 2,
+           "the items in a free list of release 0.12.0 become free");
+    tap_ok(load_old_slab((uint64_t[]){0, 9, 0, 9, 2, 4}, 5, 0, &next) == 0x3e && next == 6,
+           "all items are in use if that list is empty");
+    tap_ok(load_old_slab((uint64_t[]){0, 0, 1, 2, 3, 4}, 0, 5, &next) == 0 && next == 1,
+           "none is in use if that list has them all");
+}
+
+static size_t count_nonzero_words(const struct program *program)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < program->size / 8; i++)
+        count += ((const uint64_t *)program->image)[i] != 0;
+    return count;
+}
+
+static void test_after_peak(void)
+{
+    struct program program;
+    start(&program, false);
+    commit(&program);
+    const size_t before = count_nonzero_words(&program);
+    advance(&program, 0, 5000);
+    commit(&program);
+    advance(&program, 5000, 5000);
+    commit(&program);
+    tap_ok(count_nonzero_words(&program) < before + 16,
+           "a peak leaves only zeros in the image and its undo log, apart from a few counters");
+    stop(&program);
+}
+
 int main(void)
 {
     test_every_write();
@@ -263,5 +339,7 @@ int main(void)
     test_layouts();
     test_other_format();
     test_undo_limit();
+    test_free_lists();
+    test_after_peak();
     return tap_done();
 }

@@ -17,7 +17,7 @@
 enum { BYTES = 1 << 20, ITEMS = 4, REPORTED = 42 };
 
 struct item {
-    uint64_t first, tombstone, others[29], last;
+    uint64_t first, others[30], last;
 };
 
 static volatile bool is_probe;
@@ -54,7 +54,6 @@ static struct slab slab_with(uint32_t used)
     struct arena arena = {fixture_memory(BYTES), 0};
     struct slab slab;
     slab_layout(&slab, &arena, sizeof(struct item), ITEMS);
-    SLAB_TOMBSTONE(&slab, struct item, tombstone, tombstone);
     while (used--)
         slab_take(&slab);
     return slab;
@@ -82,8 +81,8 @@ static void test_slots(void)
     slab_give(&slab, 2);
     tap_ok(is_reported(&item->first) && is_reported(&item->last),
            "the use of a freed slot is reported");
-    tap_ok(!is_reported(&item->tombstone) && !is_reported(&item[-1].last) && !is_reported(item + 1),
-           "a freed slot's tombstone and neighbours are accessible");
+    tap_ok(!is_reported(&item[-1].last) && !is_reported(item + 1),
+           "a freed slot's neighbours are accessible");
     tap_ok(is_reported(at(&slab, 4)), "the first slot that was never used is reported");
     tap_ok(slab_take(&slab) == 2 && !is_reported(&item->last),
            "a slot that is taken again is accessible");

@@ -148,7 +148,7 @@ static void check_counts(void)
 {
     const struct node *node = run.fixture->node;
     uint32_t open = 0, claims = 0, hidden = 0, slot;
-    for (uint32_t i = 1; i <= node->requests->handles.touched; i++) {
+    EACH_SLOT (i, &node->requests->handles) {
         const struct handle *handle = local__handle_at(node->requests, i);
         if (!handle->type)
             continue;
