@@ -28,6 +28,8 @@
 /* Each save scans all rows, so the interval between saves grows by 1 ms for every ROWS_PER_MS
  * rows. */
 enum { ROWS_PER_MS = 64 };
+/* So many rows can be erased within a millisecond. */
+enum { ERASED_AT_A_TIME = 512 };
 
 struct fencer_link {
     struct fencer_watch watch;
@@ -157,8 +159,8 @@ static void deliver(struct fencer_link *self)
 
     self->counts->late_pauses = table->late_pauses;
     for (uint32_t row = 1; written != self->outcomes_delivered && row < table->rows_end; row++) {
-        const uint32_t version = table->rows[row].outcome_version;
-        if (version == table->rows[row].delivered_version ||
+        const uint32_t version = fence_table_outcome_version(table, row);
+        if (!version || version == table->rows[row].delivered_version ||
             !fence_table_get_outcome(table, row, &report))
             continue;
         if (!fence_table_get(table, row, &fence) || fence.id != report.fence.id)
@@ -305,6 +307,27 @@ void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lea
         set_timer(self, now_ms);
 }
 
+/* Returning the memory of free rows */
+
+bool fencer_link_may_erase(struct fencer_link *self)
+{
+    return !self || (!self->is_saving && fencer_watch_is_idle(&self->watch));
+}
+
+bool fencer_link_erase(struct fencer_link *self, size_t *row)
+{
+    const uint32_t first = (uint32_t)*row;
+    const uint32_t end =
+        self ? MIN(first + ERASED_AT_A_TIME, fence_table_end(self->watch.table)) : 0;
+
+    if (first >= end)
+        return false;
+    if (fence_table_erase(self->watch.table, first, end))
+        fence_file_forget(self->file, first, end);
+    *row = end;
+    return true;
+}
+
 /* Starting and stopping */
 
 static int open_table(struct fencer_link *self, const struct config *config)
@@ -319,7 +342,7 @@ static int open_table(struct fencer_link *self, const struct config *config)
     if (!table)
         return -errno;
     const int error = process_identify((uint32_t)getpid(), &worker);
-    table->worker = (struct process_id){worker.pid, worker.start};
+    fence_table_set_worker(table, (struct process_id){worker.pid, worker.start});
     strcpy(table->mount_point, config->mount_point);
     strcpy(table->data, config->data);
     return error;

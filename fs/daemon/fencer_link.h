@@ -56,6 +56,13 @@ void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lea
 
 bool fencer_link_is_saving(const struct fencer_link *self);
 
+/* fencer_link_erase() returns the memory of some free rows of the table to the kernel. It begins at
+ * `*row`, which it advances, and returns false at the end of the table. Call it only directly after
+ * fencer_link_may_erase() has returned true, which means that the table is neither being saved nor
+ * being worked on by the fencer. */
+bool fencer_link_may_erase(struct fencer_link *self);
+bool fencer_link_erase(struct fencer_link *self, size_t *row);
+
 /* Kills the process trees that hold claims. If `cause` is FENCE_LOCK_LOST, also kills those that
  * hold lockfiles. Holders that are not subject to fencing keep running. */
 void fencer_link_end_mount(struct fencer_link *self, enum fence_cause cause);

@@ -80,6 +80,11 @@ struct fence_file *fence_file_new(int directory)
     return file;
 }
 
+void fence_file_forget(struct fence_file *file, uint32_t first, uint32_t end)
+{
+    memset(&file->versions[first], 0, (end - first) * sizeof *file->versions);
+}
+
 static struct header header_of(uint64_t place, const struct fence_table *table)
 {
     struct header header = {.place = place,
@@ -91,7 +96,7 @@ static struct header header_of(uint64_t place, const struct fence_table *table)
                             .removals_begin = table->removals_begin,
                             .removals_end = table->removals_end,
                             .killed_end = table->killed_end};
-    const uint32_t ends[] = {table->rows_end, table->files_end, table->promises_end,
+    const uint32_t ends[] = {fence_table_end(table),
                              1 + (uint32_t)MIN(header.removals_end, LIMIT_DEFERRED_REMOVALS),
                              1 + (uint32_t)MIN(header.killed_end, LIMIT_FENCE_MEMORIES)};
 
@@ -107,21 +112,13 @@ static uint32_t laps(uint64_t end, uint32_t size, uint32_t row)
     return row <= size ? (uint32_t)((end + size - row) / size) : 0;
 }
 
-/* Returns a number that increases whenever anything in the row changes. Unused parts of the table
- * are not read, because reading shared memory allocates it. */
-static uint32_t version_of(const struct fence_table *table, const struct header *header,
+/* Returns a number that increases whenever anything in the row changes, until it is erased. */
+static uint64_t version_of(const struct fence_table *table, const struct header *header,
                            uint32_t row)
 {
-    uint32_t version = 1 + laps(header->removals_end, LIMIT_DEFERRED_REMOVALS, row) +
-                       laps(header->killed_end, LIMIT_FENCE_MEMORIES, row);
-
-    if (row < table->rows_end)
-        version += table->rows[row].version + table->rows[row].outcome_version;
-    if (row < table->files_end)
-        version += table->files[row].version;
-    if (row < table->promises_end)
-        version += table->promises[row].version;
-    return version;
+    return 1 + fence_table_version(table, row) +
+           laps(header->removals_end, LIMIT_DEFERRED_REMOVALS, row) +
+           laps(header->killed_end, LIMIT_FENCE_MEMORIES, row);
 }
 
 static int write_at(int file, size_t offset, const void *data, size_t size)
@@ -164,7 +161,7 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
         error = write_at(fd, offsetof(struct header, has_all_promises), &header.has_all_promises,
                          sizeof header.has_all_promises);
     for (uint32_t row = 1, count = 0; row < header.rows_end && !error; row++) {
-        const uint32_t version = version_of(table, &header, row);
+        const uint64_t version = version_of(table, &header, row);
         const bool has_changed = is_new || version != file->versions[row];
         file->versions[row] = version;
         if (has_changed)
@@ -182,7 +179,7 @@ int fence_file_save(int directory, const struct fence_table *table, struct fence
         /* A failure is ignored, since not every filesystem can preallocate. */
         fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, room);
     if (error)
-        memset(file->versions, 0, header.rows_end * sizeof *file->versions);
+        fence_file_forget(file, 0, header.rows_end);
     if (fd >= 0)
         close(fd);
     return error;

@@ -20,12 +20,16 @@ struct fence_file {
     /* Hash of the boot ID, the PID namespace and the data directory for which the saved PIDs are
      * valid. */
     uint64_t place;
-    uint32_t versions[FENCE_TABLE_ROWS]; /* version of each row as last written; 0 if unknown */
+    uint64_t versions[FENCE_TABLE_ROWS]; /* version of each row as last written; 0 if unknown */
 };
 
 /* Allocates the state that fence_file_save() needs for the data directory `directory`. Returns NULL
  * if out of memory. The caller frees the result with free(). */
 struct fence_file *fence_file_new(int directory);
+/* Makes the next save write the rows from `first` up to, but not including, `end`. Call this when
+ * some of them were erased, because their versions then no longer show whether they have changed.
+ * No save may be in progress. */
+void fence_file_forget(struct fence_file *file, uint32_t first, uint32_t end);
 
 /* Write the table to the file, or delete the file. Both return 0 or a negative errno. After a
  * failed save the file may be stale, and must be deleted. Other threads and processes may modify

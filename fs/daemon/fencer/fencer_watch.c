@@ -62,6 +62,13 @@ pid_t fencer_watch_ensure(struct fencer_watch *watch)
     return watch->child;
 }
 
+bool fencer_watch_is_idle(struct fencer_watch *watch)
+{
+    const pid_t fencer = find_fencer(watch);
+
+    return watch->table->idle_fencer == (uint32_t)fencer;
+}
+
 static bool has_work(const struct fence_table *table, uint64_t now_ms)
 {
     const struct fence_times times = fence_table_times(table, now_ms);

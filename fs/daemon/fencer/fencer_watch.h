@@ -28,6 +28,10 @@ void fencer_watch_start(struct fencer_watch *watch);
 /* Returns the PID of the fencer. If there is none, starts one. Returns 0 if that fails. */
 pid_t fencer_watch_ensure(struct fencer_watch *watch);
 
+/* Whether the fencer is waiting for work, or does not exist. It is then not dealing with any
+ * fence. */
+bool fencer_watch_is_idle(struct fencer_watch *watch);
+
 /* Starts, wakes or kills the fencer if necessary. Returns true if the caller should check again
  * within LIMIT_FENCER_TICK_MS. */
 bool fencer_watch_check(struct fencer_watch *watch);

@@ -11,6 +11,10 @@
  * Neither needs a system call for that, and if a writer dies in the middle of an update, the
  * previous value stays valid. Processes of different lockfs versions share the table, so its layout
  * must never change. fence_file.h saves a copy to disk.
+ *
+ * Even reading shared memory makes the kernel allocate it. So that the pages of free rows can be
+ * returned to the kernel, the worker *erases* such rows: it zeroes them, and marks them in a
+ * bitmap. Nobody reads a row that is marked. Use the functions below, which observe that rule.
  */
 #ifndef FS_DAEMON_FENCER_SHARED_TABLE_H
 #define FS_DAEMON_FENCER_SHARED_TABLE_H
@@ -48,6 +52,10 @@ struct promise_row {
     _Atomic uint32_t version;
     struct lease_promise promise[2];
 };
+
+/* The arrays whose rows can be erased. `outcomes` and `lateness` are erased together with
+ * `rows`. */
+enum fence_array { FENCE_ARRAY_ROWS, FENCE_ARRAY_FILES, FENCE_ARRAY_PROMISES, FENCE_ARRAYS };
 
 struct fence_table {
     uint64_t id;             /* identifies this table; 0 until a worker has used it */
@@ -111,11 +119,21 @@ struct fence_table {
         _Atomic uint32_t outcome_version;
         _Atomic uint32_t ms;
     } lateness[FENCE_TABLE_ROWS][2];
+    /* Release 0.12.0 maps the table only up to here. Its worker writes rows without updating
+     * `erased`, so that bitmap is valid only while `eraser` is equal to `worker`. */
+    struct process_id eraser;
+    /* The latest of the versions that rows had when they were erased. An erased row continues from
+     * there when it is used again, so that a slow reader never sees the same version twice. */
+    uint32_t erased_version;
+    _Atomic uint64_t erased[FENCE_ARRAYS][FENCE_TABLE_ROWS / 64];
 };
 
 /* Maps the table from `file`, extending the file if necessary. Only rows that are used take memory.
  * On failure, returns NULL and sets errno. */
 struct fence_table *fence_table_map(int file);
+
+/* Records which process is the worker. It must call this before it writes a row. */
+void fence_table_set_worker(struct fence_table *table, struct process_id worker);
 
 void fence_table_put(struct fence_table *table, uint32_t row, const struct fence *fence);
 void fence_table_put_file(struct fence_table *table, uint32_t row,
@@ -135,6 +153,11 @@ bool fence_table_get_outcome(const struct fence_table *table, uint32_t row,
                              struct fence_report *ret_report);
 bool fence_table_get_promise(const struct fence_table *table, uint32_t row,
                              struct lease_promise *ret_promise);
+/* Returns the version of the row's latest outcome, or 0 if it has none. */
+uint32_t fence_table_outcome_version(const struct fence_table *table, uint32_t row);
+/* Returns a number that increases whenever the fence, the outcome, the open file or the promise in
+ * `row` is written. It may decrease when one of them is erased. */
+uint64_t fence_table_version(const struct fence_table *table, uint32_t row);
 /* Returns the `late_ms` of the row's latest outcome. */
 uint32_t fence_table_late_ms(const struct fence_table *table, uint32_t row);
 /* Like fence_table_get(), but also returns false if the fence's processes have already been
@@ -145,6 +168,16 @@ bool fence_table_get_live(const struct fence_table *table, uint32_t row, struct 
  * that were not rewritten, and does nothing if no rebuild was begun. */
 void fence_table_begin_rebuild(struct fence_table *table);
 void fence_table_end_rebuild(struct fence_table *table);
+
+/* Returns one past the highest row that was ever written in any array. */
+uint32_t fence_table_end(const struct fence_table *table);
+/* Erases the free rows from `first` up to, but not including, `end`, and returns the pages that
+ * have only erased rows to the kernel. A row whose outcome has not been delivered is not free.
+ * Returns whether it has erased any row.
+ *
+ * Only the worker may call this, and only if it has seen the fencer idle since it last wrote a row.
+ * A busy fencer may still write the outcome of a fence that has left the table. */
+bool fence_table_erase(struct fence_table *table, uint32_t first, uint32_t end);
 
 /* Scans all fences to compute how long after `heard_ms` the fencer first has work. This is the
  * exact value for the table's `idle_ms`. The stored value can be too low, because fence_table_put()
