@@ -493,12 +493,15 @@ void fuse_io_prune(struct fuse_io *io, uint64_t inode)
 struct trim {
     uv_work_t request;
     char mount_point[PATH_MAX];
+    int mount_id;
 };
 
 static void trim_on_pool(uv_work_t *request)
 {
     const struct trim *trim = request->data;
-    mounts_drop_unused_names(trim->mount_point);
+    /* Reading the mount table takes long on a machine with many mounts, so it is done here too. */
+    if (mounts_find_top(trim->mount_point).id == trim->mount_id)
+        mounts_drop_unused_names(trim->mount_point);
 }
 
 static void trimmed(uv_work_t *request, int status)
@@ -511,12 +514,12 @@ void fuse_io_trim(struct fuse_io *io, uv_loop_t *loop)
 {
     struct trim *trim = NULL;
 
-    if (io != NULL && io->mounted && io->mount_id != FUSE_NO_MOUNT &&
-        mounts_find_top(io->mount_point).id == io->mount_id)
+    if (io != NULL && io->mounted && io->mount_id != FUSE_NO_MOUNT)
         trim = malloc(sizeof *trim);
     if (trim == NULL)
         return;
     trim->request.data = trim;
+    trim->mount_id = io->mount_id;
     snprintf(trim->mount_point, sizeof trim->mount_point, "%s", io->mount_point);
     if (uv_queue_work(loop, &trim->request, trim_on_pool, trimmed) != 0)
         free(trim);

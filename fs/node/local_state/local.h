@@ -553,8 +553,8 @@ const char *local__resource_label(enum node_resource what);
 /* Adds the lines of `.lockfs/users` that follow `key`, and advances the key. Returns false at the
  * end. */
 bool local__next_user(const struct requests *requests, uint64_t *key, struct text *lines);
-/* Asks the kernel to forget unused inodes if many inodes are allocated, or if an attempt to
- * allocate an inode was refused. */
+/* Asks the kernel to forget unused inodes if many inodes are allocated, if an attempt to
+ * allocate an inode was refused, or if the number of open files has fallen from a peak. */
 void local__trim_inodes(struct requests *requests);
 /* Checks the requester's quota. Returns true if it allows `count` more of a resource, and
  * otherwise counts and logs the refusal. */

@@ -143,11 +143,29 @@ void local__recount_commands(struct requests *requests)
 
 /* Limiting the number of inodes */
 
+/* Whether it is time to have the kernel forget the inodes of the files that were closed after a
+ * peak. It keeps them until it runs short of memory, and the node must keep their records (rule
+ * C35). */
+static bool wants_trim_after_peak(struct requests *requests)
+{
+    const uint32_t open = requests->handles.used;
+    const uint64_t due_ms = requests->trimmed_ms + LIMIT_RECLAIM_EVERY_MS;
+    if (requests->peak_handles < open)
+        requests->peak_handles = open;
+    if (requests->peak_handles - open < open / 8 + LIMIT_CLOSED_UNTRIMMED)
+        return false;
+    if (!requests->trimmed_ms || requests->step->now_ms >= due_ms)
+        return true;
+    step_arm_timer(requests->step, due_ms);
+    return false;
+}
+
 void local__trim_inodes(struct requests *requests)
 {
     const uint64_t used = requests->tree.inodes.used;
     const struct tree_refusal refused = requests->tree.refused;
-    const bool is_wanted = refused.account || requests->announcements.wants_trim;
+    const bool is_wanted =
+        wants_trim_after_peak(requests) || refused.account || requests->announcements.wants_trim;
     const uint64_t most = requests->tree.inodes.capacity - requests->tree.inodes.capacity / 4;
     if (2 * used < requests->trim_from)
         /* Lower the threshold after the kernel forgot many inodes. */
@@ -164,6 +182,7 @@ void local__trim_inodes(struct requests *requests)
     const struct node_action action = {.type = NODE_ACTION_TRIM};
     step_emit(requests->step, &action);
     requests->trimmed_ms = requests->step->now_ms;
+    requests->peak_handles = requests->handles.used;
     requests->announcements.wants_trim = false;
     requests->trim_from = 2 * used < most ? 2 * used : most;
 }

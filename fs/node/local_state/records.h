@@ -670,6 +670,7 @@ struct requests {
     /* When this many inodes are in use, the kernel is asked to forget the unused ones. */
     uint64_t trim_from;
     uint64_t trimmed_ms;
+    uint32_t peak_handles; /* the most handles that were in use since then */
 
     struct list reading; /* the requests in REQUEST_READING */
     /* Everything that was committed before this time is applied here. */

@@ -174,6 +174,8 @@ void requests_take_over(struct requests *requests)
 {
     const uint64_t now_ms = requests->step->now_ms;
     requests->control->took_over = true;
+    /* The previous worker may have ended before the kernel had forgotten the inodes of a peak. */
+    requests->peak_handles = requests->handles.touched;
     tree_take_over(&requests->tree);
     event_ring_take_over(&requests->events);
     for (uint32_t at = requests->inflight->granted.head; at;) {
