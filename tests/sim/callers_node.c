@@ -100,6 +100,10 @@ uint32_t callers_send(struct server *server, const struct caller_request *ask,
     event.request.account = from->process.pid % USERS; /* account 0 is root */
     event.is_followed = server->in_turn && rng_below(&sim->rng, 2) == 0;
 
+    /* Now and then, clear the free slots as the daemon does in order to return their memory. */
+    for (uint32_t i = 1; world->asked % 8 == 0 && i < CALLERS_SLOTS; i++)
+        if (!callers->asks[i].used)
+            node_clear_slot(node_kind_of(server)->node, i);
     while (slot < CALLERS_SLOTS && callers->asks[slot].used)
         slot++;
     if (slot == CALLERS_SLOTS)

@@ -71,7 +71,6 @@ struct fuse_slot {
     uint32_t tid;         /* the calling thread; 0: unknown */
     uint32_t size;        /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
     uint32_t open_flags;  /* the open(2) flags of an OPENDIR */
-    uint32_t next;        /* link in the free list */
     uint32_t next_due;    /* next slot in the queue that fuse_io__serve_due_slots() processes */
     uint8_t state;        /* enum fuse_slot_state */
     uint8_t op;           /* enum node_op */
@@ -184,16 +183,17 @@ struct fuse_io {
     /* libfuse may be keeping up to this many interrupts of requests that were already answered. */
     uint32_t late_interrupts;
     uint32_t late_replies; /* replies sent in this loop iteration to requests that had to wait */
-    /* The last slot visited by the periodic scan for interrupted and deferred requests. The next
-     * scan continues after it. */
-    uint32_t rechecked;
     struct histogram *acquire_times;
 
     struct fuse_slot *slots;
     uint32_t slots_max;
     uint32_t slots_used;
     uint32_t slots_touched; /* slots from here on were never used, and take no memory yet */
-    uint32_t slots_free;    /* head of the free list; FUSE_NO_SLOT if empty */
+    /* The last slot visited by the periodic scan for interrupted and deferred requests. The next
+     * scan continues after it. */
+    uint32_t rechecked;
+    uint32_t
+        *free_slots; /* a stack of the `slots_touched - slots_used` slots that are free again */
     uint32_t due_head;
     uint32_t due_tail;
     struct quota requests; /* how many slots each user occupies */

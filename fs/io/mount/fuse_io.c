@@ -42,6 +42,7 @@ static size_t lay_out_tables(struct fuse_io *io, void *memory)
     const size_t handles = (size_t)io->handle_slots + 1;
     struct arena arena = {memory, 0};
     io->slots = arena_take(&arena, io->slots_max * sizeof *io->slots);
+    io->free_slots = arena_take(&arena, io->slots_max * sizeof *io->free_slots);
     io->pollers = arena_take(&arena, handles * sizeof *io->pollers);
     io->blocker.directories = arena_take(&arena, handles * sizeof *io->blocker.directories);
     quota_layout(&io->requests, &arena, io->slots_max);
@@ -51,7 +52,6 @@ static size_t lay_out_tables(struct fuse_io *io, void *memory)
 static int allocate(struct fuse_io *io, const struct fuse_io_options *options)
 {
     io->slots_max = options->requests_max;
-    io->slots_free = FUSE_NO_SLOT;
     io->due_head = FUSE_NO_SLOT;
     io->due_tail = FUSE_NO_SLOT;
     io->handle_slots = options->handle_slots;

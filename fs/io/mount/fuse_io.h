@@ -92,6 +92,12 @@ void fuse_io_reply(struct fuse_io *io, const struct node_reply *reply);
  * thread pool. */
 void fuse_io_trim(struct fuse_io *io, uv_loop_t *loop);
 
+/* fuse_io_clear_slot() zeroes a request slot if it is free and has been used since it was last
+ * zeroed, and returns whether it did. `index` must be below fuse_io_slots_end(), which is 0 if `io`
+ * is NULL. */
+uint32_t fuse_io_slots_end(const struct fuse_io *io);
+bool fuse_io_clear_slot(struct fuse_io *io, uint32_t index);
+
 /* Has the announcer process trigger inotify events for a change (NODE_ACTION_ANNOUNCE). `io` may
  * be NULL. */
 void fuse_io_announce(struct fuse_io *io, const struct announcement *announcement);

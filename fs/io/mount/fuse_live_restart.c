@@ -310,13 +310,14 @@ void fuse_io_took_over(struct fuse_io *io)
 {
     if (io->shared->header->output_number == io->outputs)
         send_output(io, false);
-    for (uint32_t i = io->slots_touched; i-- > 0;) {
+    for (uint32_t i = io->slots_touched, free_count = 0; i-- > 0;) {
         struct fuse_slot *slot = &io->slots[i];
         if (fuse_io__is_unanswered(slot)) {
             revive(io, slot);
         } else {
-            *slot = (struct fuse_slot){.next = io->slots_free};
-            io->slots_free = i;
+            /* By `unique`, fuse_io_clear_slot() sees that the slot has been used. */
+            *slot = (struct fuse_slot){.unique = slot->unique};
+            io->free_slots[free_count++] = i;
         }
     }
     io->catches_up = false;

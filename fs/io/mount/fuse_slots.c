@@ -2,6 +2,8 @@
  * Allocates the slots that hold FUSE requests in flight, checks their state transitions, and queues
  * the slots that need another event delivered to the node.
  */
+#include <string.h>
+
 #include "fuse_internal.h"
 
 #define TO(state) (1u << FUSE_SLOT_##state)
@@ -22,14 +24,12 @@ struct fuse_slot *fuse_io__take_slot(struct fuse_io *io, uint32_t account)
 {
     uint32_t index;
 
-    if (io->slots_free != FUSE_NO_SLOT) {
-        index = io->slots_free;
-        io->slots_free = io->slots[index].next;
-    } else if (io->slots_touched < io->slots_max) {
+    if (io->slots_used < io->slots_touched)
+        index = io->free_slots[io->slots_touched - io->slots_used - 1];
+    else if (io->slots_touched < io->slots_max)
         index = io->slots_touched++;
-    } else {
+    else
         return NULL;
-    }
     checkpoint_mark(io->slots_checkpointed, index);
     io->slots_used++;
     quota_take(&io->requests, account, 1);
@@ -41,11 +41,27 @@ struct fuse_slot *fuse_io__take_slot(struct fuse_io *io, uint32_t account)
 void fuse_io__free_slot(struct fuse_io *io, struct fuse_slot *slot)
 {
     fuse_io__set_state(slot, FUSE_SLOT_FREE);
-    slot->next = io->slots_free;
-    io->slots_free = (uint32_t)(slot - io->slots);
+    io->free_slots[io->slots_touched - io->slots_used] = (uint32_t)(slot - io->slots);
     io->slots_used--;
     quota_give(&io->requests, slot->account, 1);
     assert(io->requests.used == io->slots_used);
+}
+
+uint32_t fuse_io_slots_end(const struct fuse_io *io)
+{
+    return io ? io->slots_touched : 0;
+}
+
+bool fuse_io_clear_slot(struct fuse_io *io, uint32_t index)
+{
+    struct fuse_slot *slot = &io->slots[index];
+
+    if (slot->state != FUSE_SLOT_FREE || !slot->unique)
+        return false;
+    assert(!slot->due);
+    checkpoint_mark(io->slots_checkpointed, index);
+    memset(slot, 0, sizeof *slot);
+    return true;
 }
 
 void fuse_io__queue_slot(struct fuse_io *io, struct fuse_slot *slot)

@@ -23,6 +23,13 @@ void requests_mounted(struct requests *requests, const struct node_event *event)
     requests->request_timeout_by = event->mounted.sysctl;
 }
 
+void requests_clear_slot(struct requests *requests, uint32_t slot)
+{
+    struct request *request = local__request_at(requests, slot);
+    assert(request->state == REQUEST_FREE && !request->blocking);
+    memset(request, 0, sizeof *request);
+}
+
 void requests_forget(struct requests *requests, uint64_t inode, uint64_t count)
 {
     tree_forget(&requests->tree, inode, count);

@@ -29,6 +29,7 @@ void requests_start(struct requests *requests);
 void requests_mounted(struct requests *requests, const struct node_event *event);
 void requests_interrupt(struct requests *requests, uint32_t slot, bool caller_survives);
 void requests_forget(struct requests *requests, uint64_t inode, uint64_t count);
+void requests_clear_slot(struct requests *requests, uint32_t slot);
 void requests_drain(struct requests *requests);
 void requests_hand_over(struct requests *requests);
 /* Cleans up after a watched process has exited (NODE_EVENT_PROCESS_ENDED): its lockfiles, restarted
