@@ -18,6 +18,7 @@ import struct
 
 import cluster_test as c
 import fenced_test as f
+import peaks
 import revisions
 import supervised_test as s
 import virtual_machines as v
@@ -222,6 +223,25 @@ def unlink_after_upgrade(old_daemon):
     holder.kill()
 
 
+def upgrade_after_peak(old_tool, old_daemon):
+    """Release 0.12.0 leaves free lists in its checkpoint, and old fences in the free rows of its table."""
+    node = s.SingleNode()
+    s.install(node, old_daemon)
+    node.start()
+    before = peaks.pages(node)
+    peak = peaks.Peak(node, 12000)
+    programs = Programs(node, old_tool)
+    at_peak = peaks.pages(node)
+    peak.end()
+    s.install(node, t.LOCKFSD)
+    t.same(s.reload(node), 0, "this tree takes over from the release after a peak")
+    peaks.check_shrinks(node, before, at_peak, "it returns the memory that the release has kept")
+    peaks.Peak(node, 1000).end()
+    s.crash(node)
+    t.ok(programs.are_undisturbed(), "the locks that were taken at the peak outlast that, another peak and a crash")
+    node.die()
+
+
 def upgrade_with_stops(old_tool, old_daemon):
     """An upgraded voter must win an election with a voter of the release, whose log is shorter."""
     cluster = s.cluster("--ttl", "60s", program=old_daemon)
@@ -341,6 +361,7 @@ def test():
         old_tool, old_daemon = NEW_TOOL, t.LOCKFSD
     upgrade_while_stopped(old_daemon)
     unlink_after_upgrade(old_daemon)
+    upgrade_after_peak(old_tool, old_daemon)
     upgrade_with_stops(old_tool, old_daemon)
     copies_while_mixed(old_daemon)
 

@@ -175,7 +175,7 @@ ALLOWED = [
     r"(stat|newfstatat|statx)\((AT_FDCWD[^,]*, )?\"/proc/\d+/task\"",
     r"(read|pread64|close|fstat|newfstatat|statx|lseek)\(\d+<" + QUICK_FILE + "( \(deleted\))?>",
     r"(get\w*id|getrandom|getrlimit|prlimit64|clock_gettime|gettimeofday|rt_sig\w+|sigaltstack|sysinfo|uname)\(",
-    r"(brk|munmap|mremap|mprotect|madvise)\(|mmap\(.*(MAP_ANONYMOUS|</memfd:)|fallocate\(" + IN_MEMORY,
+    r"(brk|munmap|mremap|mprotect|madvise|mincore)\(|mmap\(.*(MAP_ANONYMOUS|</memfd:)|(fallocate|lseek)\(" + IN_MEMORY,
     r"(clone3?|v?fork)\(|wait4\(.*WNOHANG",
     r"--- SIG",
     *([r"(clock_)?nanosleep\("] if os.environ.get("JITTER") else []),

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "fs/io/os/lazy_memory.h"
+#include "fs/io/os/zero_pages.h"
 
 #define VERSION UINT64_C(0x6c6f636b66730004)
 /* The space reserved for the header and for each of the two images. The file is sparse, so only
@@ -134,6 +135,21 @@ void shared_file_commit(struct shared_file *file)
     munmap(file->inherited, file->inherited_bytes);
     file->inherited = NULL;
     erase(file, 3 - file->own);
+}
+
+bool shared_file_release_zeros(const struct shared_file *file, size_t *offset)
+{
+    if (!file->image)
+        return false;
+    const size_t bytes = checkpoint_image_size(file->checkpoint);
+    const off_t image_at = (off_t)file->own * PART_BYTES;
+    const off_t data_at = lseek(file->fd, image_at + (off_t)*offset, SEEK_DATA);
+    if (data_at < 0 || (size_t)(data_at - image_at) >= bytes)
+        return false;
+    *offset = (size_t)(data_at - image_at);
+    zero_pages_release((char *)file->image + *offset, bytes - *offset, ZERO_PAGES_SHARED);
+    *offset += ZERO_PAGES_STEP_BYTES;
+    return true;
 }
 
 void shared_file_invalidate(struct shared_file *file)

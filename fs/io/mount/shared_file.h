@@ -84,6 +84,10 @@ bool shared_file_can_load(const struct shared_file *file);
 /* Atomically writes the changed state to this worker's image, and makes that image the valid
  * one. */
 void shared_file_commit(struct shared_file *file);
+/* Returns pages of zeros to the kernel (fs/io/os/zero_pages.h), from the next part of this worker's
+ * image that takes memory. `*offset` must start at 0, and is advanced. Returns false if no part was
+ * left. */
+bool shared_file_release_zeros(const struct shared_file *file, size_t *offset);
 /* Marks the file as having no valid image, so that no worker can take over until the next
  * commit. */
 void shared_file_invalidate(struct shared_file *file);

@@ -14,6 +14,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
+#include "zero_pages.h"
+
 /* The first SMALL_CHUNKS chunks are small, which saves memory on an idle node that touches a few
  * bytes in each of many tables. Later chunks are larger, because each isolated chunk is a separate
  * mapping, and the kernel allows only vm.max_map_count mappings (65,530 by default). */
@@ -23,9 +25,15 @@ enum { CHUNK_BYTES = 256 << 10, SMALL_CHUNK_BYTES = 64 << 10, SMALL_CHUNKS = 512
  * freeing pages. */
 enum { FREED_AT_A_TIME_BYTES = 4 << 20 };
 
+/* The most steps of ZERO_PAGES_STEP_BYTES that an area can have. */
+enum { AREA_STEPS = 1 << 14 };
+
 static struct area {
     char *memory;
     size_t bytes;
+    /* A bit for each step that was ever accessed. Asking the kernel about all others, which are
+     * nearly all, would take many times longer than the rest of the search for zeros. */
+    _Atomic uint64_t accessed[AREA_STEPS / 64];
 } areas[LAZY_MEMORY_AREAS];
 static atomic_size_t chunks;
 static void (*on_refused)(void) = abort;
@@ -40,7 +48,7 @@ static struct area *area_of(const void *address)
 
 static void on_fault(int number, siginfo_t *info, void *context)
 {
-    const struct area *area = area_of(info->si_addr);
+    struct area *area = area_of(info->si_addr);
     (void)context;
 
     if (info->si_code != SEGV_ACCERR || !area) {
@@ -48,6 +56,8 @@ static void on_fault(int number, siginfo_t *info, void *context)
         return;
     }
     const size_t offset = (size_t)((char *)info->si_addr - area->memory);
+    const size_t step = offset / ZERO_PAGES_STEP_BYTES;
+    area->accessed[step / 64] |= UINT64_C(1) << step % 64;
     const size_t bytes = chunks++ < SMALL_CHUNKS ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
     if (mprotect(area->memory + offset / bytes * bytes, bytes, PROT_READ | PROT_WRITE) != 0) {
         on_refused();
@@ -60,18 +70,32 @@ void lazy_memory_on_refusal(void (*refused)(void))
     on_refused = refused;
 }
 
+/* Maps inaccessible zeros, at `address` unless that is NULL. Returns MAP_FAILED on failure. */
+static void *map(void *address, size_t bytes)
+{
+    void *memory = mmap(address, bytes, PROT_NONE,
+                        MAP_PRIVATE | MAP_ANONYMOUS | (address ? MAP_FIXED : 0), -1, 0);
+
+    /* With transparent huge pages, the kernel would fill up the gaps around the few pages that stay
+     * in use after a peak, until each of them took 2 MiB. */
+    if (memory != MAP_FAILED)
+        madvise(memory, bytes, MADV_NOHUGEPAGE);
+    return memory;
+}
+
 void *lazy_memory_alloc(size_t bytes)
 {
     const struct sigaction action = {.sa_sigaction = on_fault, .sa_flags = SA_SIGINFO};
     const size_t whole = (bytes + CHUNK_BYTES - 1) / CHUNK_BYTES * CHUNK_BYTES;
-    void *memory = mmap(NULL, whole, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *memory = map(NULL, whole);
     size_t i = 0;
 
     if (memory == MAP_FAILED)
         return NULL;
+    assert(whole / ZERO_PAGES_STEP_BYTES < AREA_STEPS);
     for (; areas[i].memory; i++)
         assert(i + 1 < LAZY_MEMORY_AREAS);
-    areas[i] = (struct area){memory, whole};
+    areas[i] = (struct area){.memory = memory, .bytes = whole};
     sigaction(SIGSEGV, &action, NULL);
     return memory;
 }
@@ -88,12 +112,26 @@ void lazy_memory_forget(void *start, size_t bytes)
         next = end - at > FREED_AT_A_TIME_BYTES ? at + FREED_AT_A_TIME_BYTES : end;
         /* Replace the mapping instead of only protecting it, because the kernel keeps accounting
          * for a mapping that was once accessible. */
-        if (mmap(area->memory + at, next - at, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED,
-                 -1, 0) == MAP_FAILED) {
+        if (map(area->memory + at, next - at) == MAP_FAILED) {
             on_refused();
             abort();
         }
     }
+}
+
+bool lazy_memory_release_zeros(size_t *position)
+{
+    for (; *position < (size_t)LAZY_MEMORY_AREAS * AREA_STEPS; ++*position) {
+        const struct area *area = &areas[*position / AREA_STEPS];
+        const size_t step = *position % AREA_STEPS;
+        const size_t offset = step * ZERO_PAGES_STEP_BYTES;
+        if (area->accessed[step / 64] >> step % 64 & 1) {
+            zero_pages_release(area->memory + offset, area->bytes - offset, ZERO_PAGES_PRIVATE);
+            ++*position;
+            return true;
+        }
+    }
+    return false;
 }
 
 void lazy_memory_free(const void *address)
@@ -102,5 +140,5 @@ void lazy_memory_free(const void *address)
     if (!area)
         return;
     munmap(area->memory, area->bytes);
-    *area = (struct area){NULL, 0};
+    *area = (struct area){.memory = NULL};
 }

@@ -9,6 +9,7 @@
 #ifndef FS_IO_OS_LAZY_MEMORY_H
 #define FS_IO_OS_LAZY_MEMORY_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 enum { LAZY_MEMORY_AREAS = 8 };
@@ -31,5 +32,9 @@ void lazy_memory_on_refusal(void (*refused)(void));
  * zeros and are lazy again. Does nothing if the range is not lazy memory. Any thread may call
  * this. */
 void lazy_memory_forget(void *start, size_t bytes);
+/* Returns pages of zeros to the kernel (zero_pages.h), from the next part of all areas that has
+ * been accessed. `*position` must start at 0, and is advanced. Returns false if no part was left.
+ * No other thread may write to lazy memory during the call. */
+bool lazy_memory_release_zeros(size_t *position);
 
 #endif

@@ -247,6 +247,11 @@ bool snapshot_writer_is_idle(const struct snapshot_writer *writer)
     return writer->stage == SNAPSHOT__IDLE;
 }
 
+bool snapshot_writer_is_restoring(const struct snapshot_writer *writer)
+{
+    return writer->storing.step != SNAPSHOT__NOTHING;
+}
+
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer)
 {
     return writer->reserve_bytes;

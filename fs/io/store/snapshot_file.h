@@ -114,6 +114,9 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
 
 /* Returns false while a snapshot is being written or the reserve file is being resized. */
 bool snapshot_writer_is_idle(const struct snapshot_writer *writer);
+/* Whether a thread of the pool may be writing to the node's memory, as it does with a snapshot from
+ * the leader. */
+bool snapshot_writer_is_restoring(const struct snapshot_writer *writer);
 /* Whether a snapshot is being renamed to its final name, and the rename is not yet durable. */
 bool snapshot_writer_is_renaming(const struct snapshot_writer *writer);
 

@@ -8,7 +8,9 @@
  *
  * If the file $LOCKFS_TEST_CALLS/NAME exists, the first process to make the call NAME removes the
  * file and dies. NAME is `umount2`, or `pidfd_open` for another process, which the supervisor calls
- * right after a fork.
+ * right after a fork. NAME can also be `release_private`, `release_image` or `release_fences`, for
+ * the return of that memory to the kernel. If the file is NAME.reload, the worker requests a reload
+ * instead of dying.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -18,6 +20,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -93,12 +96,43 @@ static void pass_call(const char *name)
     char path[PATH_MAX];
     if (folder && snprintf(path, sizeof path, "%s/%s", folder, name) > 0 && unlink(path) == 0)
         raise(SIGKILL);
+    if (folder && snprintf(path, sizeof path, "%s/%s.reload", folder, name) > 0 &&
+        unlink(path) == 0)
+        kill(getpid(), SIGUSR2);
 }
 
 int umount2(const char *path, int flags)
 {
     pass_call("umount2");
     return (int)syscall(SYS_umount2, path, flags);
+}
+
+/* The worker keeps its checkpoint in the file "lockfs-shared". */
+static bool is_in_image(const void *address)
+{
+    FILE *maps = fopen("/proc/self/maps", "re");
+    char line[PATH_MAX];
+    bool is_found = false;
+    while (maps && !is_found && fgets(line, sizeof line, maps)) {
+        char *end;
+        is_found = strtoul(line, &end, 16) <= (unsigned long)address &&
+                   (unsigned long)address < strtoul(end + 1, NULL, 16) &&
+                   strstr(line, "lockfs-shared");
+    }
+    if (maps)
+        fclose(maps);
+    return is_found;
+}
+
+/* Dies after the call, and only if that has released more than a few stray pages. */
+int madvise(void *address, size_t bytes, int advice)
+{
+    const int result = (int)syscall(SYS_madvise, address, bytes, advice);
+    if (bytes >= 64 << 10 && advice == MADV_DONTNEED)
+        pass_call("release_private");
+    if (bytes >= 64 << 10 && advice == MADV_REMOVE)
+        pass_call(is_in_image(address) ? "release_image" : "release_fences");
+    return result;
 }
 
 static bool refuses_call(long number, const long *arguments)
