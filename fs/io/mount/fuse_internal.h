@@ -149,7 +149,6 @@ struct fuse_io {
     struct submounts submounts;
     struct announcer announcer;
     gid_t groups[FUSE_IO_GROUPS];
-    struct process ancestors[LIMIT_ANCESTORS];
     struct lineage lineage;
     char *mount_point; /* resolved path, without symlinks */
     char source[32];   /* the mount's source name in /proc/self/mountinfo */

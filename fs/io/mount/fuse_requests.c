@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "claim_relation.h"
+#include "fs/io/os/clock.h"
 #include "fs/node/local_state/tree.h"
 #include "fuse_internal.h"
 #include "host_name.h"
@@ -147,9 +148,9 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
         asked->opener_ended = needs->has_more_openers;
         for (size_t i = 0; i < needs->openers_count && !asked->opener_ended; i++)
             asked->opener_ended = !process_alive(needs->openers[i].pid, needs->openers[i].start);
-        asked->ancestors = io->ancestors;
-        asked->ancestors_count =
-            process_ancestors(asked->process.pid, io->ancestors, LIMIT_ANCESTORS);
+        asked->ancestors = io->processes.ancestors;
+        asked->ancestors_count = process_cache_ancestors(&io->processes, &asked->process,
+                                                         needs->may_reuse_ancestors, clock_ms());
     }
     if (needs->moment)
         asked->moment = fork_moment_now();

@@ -384,6 +384,21 @@ size_t process_ancestors(uint32_t pid, struct process *ret_processes, size_t max
     return count;
 }
 
+size_t process_cache_ancestors(struct process_cache *cache, const struct process *process,
+                               bool may_reuse, uint64_t now_ms)
+{
+    if (may_reuse && now_ms < cache->ancestors_until_ms &&
+        cache->ancestors[0].pid == process->pid && cache->ancestors[0].start == process->start)
+        return cache->ancestors_count;
+    cache->ancestors_count = process_ancestors(process->pid, cache->ancestors, LIMIT_ANCESTORS);
+    /* Do not reuse a list that was cut short, as by the exit of an ancestor during the search or by
+     * a lack of descriptors. It may lack an ancestor that is still there. */
+    const bool is_whole =
+        cache->ancestors_count && cache->ancestors[cache->ancestors_count - 1].pid == 1;
+    cache->ancestors_until_ms = is_whole ? now_ms + LIMIT_ANCESTORS_MS : 0;
+    return cache->ancestors_count;
+}
+
 static bool status_alive(const struct proc_stat *status, uint64_t start)
 {
     return status->process.start == start && !proc_has_ended(status);

@@ -50,6 +50,10 @@ struct process_cache {
         struct pid_namespace pid_namespace;
     } namespaces[LIMIT_NAMESPACES_KNOWN];
     uint64_t checks; /* number of calls to process_cache_check() */
+    /* The latest result of process_cache_ancestors(), and until when it may be used again. */
+    struct process ancestors[LIMIT_ANCESTORS];
+    size_t ancestors_count;
+    uint64_t ancestors_until_ms;
 };
 
 /* Like process_identify(), but about ten times faster for a cached thread. Once a thread has sent
@@ -79,6 +83,12 @@ struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32
 /* Stores the process `pid`, its parent, and so on up to PID 1, but at most `max` processes. Returns
  * their number, which is 0 if the process does not exist. */
 size_t process_ancestors(uint32_t pid, struct process *ret_processes, size_t max);
+/* Like process_ancestors(), but stores the processes in `cache->ancestors`. If `may_reuse` is set,
+ * it keeps those of the last call, provided that they are of the same process, lead to PID 1, and
+ * were read less than LIMIT_ANCESTORS_MS ago. An ancestor that has exited since then is still
+ * listed. */
+size_t process_cache_ancestors(struct process_cache *cache, const struct process *process,
+                               bool may_reuse, uint64_t now_ms);
 
 /* Describes the caller of a request, its relevant ancestors, and the process whose PID is `number`
  * in the caller's namespace (0 for none). This is used to check the PID in a lockfile. Returns

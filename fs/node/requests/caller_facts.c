@@ -96,6 +96,13 @@ static bool changes_open_file(const struct requests *requests, const struct node
     return false;
 }
 
+static bool reads_token(const struct requests *requests, const struct node_request *request)
+{
+    return (request->op == NODE_OP_LOOKUP || request->op == NODE_OP_GETATTR ||
+            request->op == NODE_OP_READ) &&
+           local__control_of(requests, request) == CONTROL_TOKEN;
+}
+
 static bool needs_ancestors(const struct requests *requests, const struct node_request *request)
 {
     const bool has_losses = requests->lost_handles.count;
@@ -103,7 +110,7 @@ static bool needs_ancestors(const struct requests *requests, const struct node_r
     case NODE_OP_LOOKUP:
     case NODE_OP_GETATTR:
     case NODE_OP_READ:
-        return local__control_of(requests, request) == CONTROL_TOKEN;
+        return reads_token(requests, request);
     case NODE_OP_IOC_NESTING:
         return requests->handles_by_token.count;
     case NODE_OP_FLOCK:
@@ -187,6 +194,7 @@ struct node_needs requests_needs_of(const struct requests *requests,
             needs.ancestors = true;
     }
     if (needs.ancestors) {
+        needs.may_reuse_ancestors = reads_token(requests, request);
         local__list_openers(requests, request, &needs);
         describe_unlinked_claim(requests, request, &needs);
     }

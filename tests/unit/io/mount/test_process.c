@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
@@ -307,6 +308,49 @@ static void test_ancestors(void)
     child_stop(&child);
     tap_equal(process_ancestors(unused_tid(), few, 2), 0,
               "a process that is gone has no ancestors");
+}
+
+static unsigned readable_ancestors = UINT_MAX;
+
+static bool read_some(uint32_t pid, void (*function)(void *data), void *data, size_t size)
+{
+    return guarded_reads < readable_ancestors && count_read(pid, function, data, size);
+}
+
+/* Returns whether process_cache_ancestors() has read /proc. */
+static bool reads_ancestors(const struct process *process, bool may_reuse, uint64_t now_ms)
+{
+    static struct process_cache cache;
+
+    guarded_reads = 0;
+    proc_set_runner(read_some);
+    process_cache_ancestors(&cache, process, may_reuse, now_ms);
+    proc_set_runner(NULL);
+    return guarded_reads != 0;
+}
+
+static void test_reused_ancestors(void)
+{
+    const struct process own = identify((uint32_t)getpid(), 0);
+    /* The ancestors of this process lead to PID 1 even if the test has entered a container. */
+    const struct process first = identify(1, 0);
+    const struct process namesake = {.pid = 1, .start = first.start + 1};
+
+    tap_ok(reads_ancestors(&first, true, 100) &&
+               !reads_ancestors(&first, true, 99 + LIMIT_ANCESTORS_MS),
+           "the ancestors of a process are read once for several requests");
+    tap_ok(reads_ancestors(&first, true, 100 + LIMIT_ANCESTORS_MS),
+           "the ancestors are read again when old");
+    tap_ok(reads_ancestors(&first, false, 111),
+           "the ancestors are read again for a request that needs that");
+    tap_ok(reads_ancestors(&namesake, true, 111),
+           "the ancestors are read again if the PID was reused");
+    tap_ok(reads_ancestors(&(struct process){.pid = own.pid, .start = first.start}, true, 111),
+           "the ancestors are read again for another process");
+    readable_ancestors = 1;
+    reads_ancestors(&own, true, 200);
+    tap_ok(reads_ancestors(&own, true, 200),
+           "the ancestors are read again if the list was cut short");
 }
 
 static void body_ready(int pipe)
@@ -922,6 +966,7 @@ int main(void)
     test_start_time();
     test_odd_names();
     test_ancestors();
+    test_reused_ancestors();
     test_lineage();
     test_alive();
     test_leader_ended();
