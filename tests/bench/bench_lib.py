@@ -202,6 +202,15 @@ class Server:
         with open("/proc/%d/status" % self.pid()) as file:
             return int(re.search(r"VmRSS:\s*(\d+)", file.read())[1])
 
+    def owned_kib(self):
+        """Returns the anonymous and shared memory of all the daemon's processes, with each page counted once."""
+        total = 0
+        for pid in self.pids():
+            # A child that writes a snapshot may exit at any moment.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError), open("/proc/%d/smaps_rollup" % pid) as file:
+                total += sum(map(int, re.findall(r"^Pss_(?:Anon|Shmem): *(\d+)", file.read(), re.M)))
+        return total
+
     def measure(self, *args, **named):
         """As clients(), with the processor time of this server per cycle."""
         before = self.cpu_ns()

@@ -16,6 +16,7 @@ TABLES = {
                 "Targets"),
     "files": ("open, flock, close", "Targets"),
     "restart": ("Restarts under", "Targets"),
+    "memory": ("Memory that a node owns",),
     "against": ("Three nodes beside", "Processor time"),
     "workloads": ("Workloads beside", "Cycles a second", "The stall after"),
     "pause": ("The last pause",),
