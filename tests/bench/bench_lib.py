@@ -488,9 +488,9 @@ def head(what):
               (100 * stolen // total))
 
 
-def main(measure, parts=()):
+def main(measure, parts=(), slow=()):
     """Runs measure() with a temporary directory, and returns the exit status. If the benchmark has `parts`, measure()
-    receives those named on the command line, by default all."""
+    receives those named on the command line, by default all but the `slow` ones. --smoke includes those."""
     global _base, _first_ticks
     if sys.argv[1:] in (["--help"], ["-h"]):
         print(sys.modules["__main__"].__doc__.strip())
@@ -516,7 +516,7 @@ def main(measure, parts=()):
     _first_ticks = processor_ticks()
     try:
         if parts:
-            measure(chosen or parts)
+            measure(chosen or [part for part in parts if SMOKE or part not in slow])
         else:
             measure()
     except RuntimeError as error:

@@ -15,7 +15,7 @@ TABLES = {
                 "What the three daemons use", "Hand-offs", "kill -9 of a daemon", "System calls",
                 "Targets"),
     "files": ("open, flock, close", "Targets"),
-    "restart": ("Restarts under", "Targets"),
+    "restart": ("Restarts under", "Targets", "Restarts with", "A holder with a short TTL"),
     "memory": ("Memory that a node owns",),
     "against": ("Three nodes beside", "Processor time"),
     "workloads": ("Workloads beside", "Cycles a second", "The stall after"),
