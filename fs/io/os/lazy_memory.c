@@ -13,13 +13,15 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "zero_pages.h"
 
 /* The first SMALL_CHUNKS chunks are small, which saves memory on an idle node that touches a few
  * bytes in each of many tables. Later chunks are larger, because each isolated chunk is a separate
  * mapping, and the kernel allows only vm.max_map_count mappings (65,530 by default). */
-enum { CHUNK_BYTES = 256 << 10, SMALL_CHUNK_BYTES = 64 << 10, SMALL_CHUNKS = 512 };
+enum { CHUNK_BYTES = 256 << 10, SMALL_CHUNK_BYTES = 32 << 10, SMALL_CHUNKS = 1024 };
 
 /* Memory is freed in steps, because no other thread can make a chunk accessible while the kernel is
  * freeing pages. */
@@ -36,6 +38,7 @@ static struct area {
     _Atomic uint64_t accessed[AREA_STEPS / 64];
 } areas[LAZY_MEMORY_AREAS];
 static atomic_size_t chunks;
+static size_t small_chunk_bytes; /* SMALL_CHUNK_BYTES, or a page if that is larger */
 static void (*on_refused)(void) = abort;
 
 static struct area *area_of(const void *address)
@@ -58,7 +61,7 @@ static void on_fault(int number, siginfo_t *info, void *context)
     const size_t offset = (size_t)((char *)info->si_addr - area->memory);
     const size_t step = offset / ZERO_PAGES_STEP_BYTES;
     area->accessed[step / 64] |= UINT64_C(1) << step % 64;
-    const size_t bytes = chunks++ < SMALL_CHUNKS ? SMALL_CHUNK_BYTES : CHUNK_BYTES;
+    const size_t bytes = chunks++ < SMALL_CHUNKS ? small_chunk_bytes : CHUNK_BYTES;
     if (mprotect(area->memory + offset / bytes * bytes, bytes, PROT_READ | PROT_WRITE) != 0) {
         on_refused();
         abort();
@@ -96,6 +99,7 @@ void *lazy_memory_alloc(size_t bytes)
     for (; areas[i].memory; i++)
         assert(i + 1 < LAZY_MEMORY_AREAS);
     areas[i] = (struct area){.memory = memory, .bytes = whole};
+    small_chunk_bytes = MAX(SMALL_CHUNK_BYTES, (size_t)getpagesize());
     sigaction(SIGSEGV, &action, NULL);
     return memory;
 }
