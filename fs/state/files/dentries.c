@@ -4,7 +4,7 @@
  */
 #include <assert.h>
 
-#include "fs/state/lock_table_internal.h"
+#include "lockfile_phases.h"
 
 static const size_t siblings = offsetof(struct dentry, siblings);
 static const size_t in_inode = offsetof(struct dentry, in_inode);
@@ -91,7 +91,7 @@ void lock_table__detach_dentry(struct lock_table *table, uint32_t slot)
     directory->subdirectories -= inode_of_dentry(table, slot)->type == FILE_DIRECTORY;
     list_remove(&table->dentries, in_inode, &inode_of_dentry(table, slot)->names, slot);
     list_remove(&table->dentries, siblings, &directory->dentries, slot);
-    lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
+    lock_table__advance_lockfile(table, slot, LOCKFILE_REMOVED, 0);
     lock_table__note_fence_change(table, dentry_at(table, name_above(table, slot))->holder);
     lock_table__forget_creator(table, slot);
 }

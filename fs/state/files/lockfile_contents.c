@@ -155,14 +155,19 @@ bool lock_table__has_no_bytes(const struct lock_table *table, const struct inode
     return !slot && !inode->content_len;
 }
 
+bool lock_table__shows_pid(const struct lock_table *table, uint32_t slot)
+{
+    return lock_table__contains_pid(table, slot, inode_of_dentry(table, slot),
+                                    holder_at(table, dentry_at(table, slot)->holder)->number);
+}
+
 bool lock_table__has_pid(const struct lock_table *table, uint32_t slot)
 {
-    const struct inode *inode = inode_of_dentry(table, slot);
-    const uint32_t number = holder_at(table, dentry_at(table, slot)->holder)->number;
     /* An emptied lockfile still counts as having its PID, because the holder may truncate the file
      * in order to rewrite it. */
-    return number && (lock_table__has_no_bytes(table, inode) ||
-                      lock_table__contains_pid(table, slot, inode, number));
+    return holder_at(table, dentry_at(table, slot)->holder)->number &&
+           (lock_table__has_no_bytes(table, inode_of_dentry(table, slot)) ||
+            lock_table__shows_pid(table, slot));
 }
 
 bool lock_table__may_get_pid(const struct lock_table *table, const struct inode *inode)
@@ -271,6 +276,6 @@ bool lock_table__is_data(const struct lock_table *table, uint32_t slot)
 bool lock_table__is_alias(const struct lock_table *table, uint32_t slot)
 {
     const uint32_t oldest = inode_of_dentry(table, slot)->names.head;
-    return dentry_at(table, slot)->holder && !dentry_at(table, oldest)->lockfile.session &&
+    return dentry_at(table, slot)->holder && !is_lockfile(table, oldest) &&
            lock_table__has_full_lockfile_name(table, oldest) && !lock_table__has_pid(table, slot);
 }

@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/state/lock_table_internal.h"
+#include "lockfile_phases.h"
 
 static void announce_loss(struct applying *applying, uint32_t slot, enum effect_cause cause,
                           struct span new_name)
@@ -27,7 +27,7 @@ static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_c
     const struct inode *inode = inode_of_dentry(applying->table, slot);
     announce_loss(applying, slot, cause, (struct span){NULL, 0});
     if (dentry_at(applying->table, slot)->keeps_name) {
-        lock_table__make_ordinary(applying->table, slot, CAUSE_UNLINKED);
+        lock_table__advance_lockfile(applying->table, slot, LOCKFILE_REMOVED, 0);
         /* A write through the former holder's descriptor must fail, as after a removal. */
         lock_table__renumber_inode(applying, dentry_at(applying->table, slot)->inode);
         return;
@@ -62,7 +62,7 @@ static void set_aside(struct applying *applying, uint32_t slot, enum effect_caus
         name.len = text.len;
     } while (!is_free_name(table, dentry->directory, name));
     announce_loss(applying, slot, cause, name);
-    lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
+    lock_table__advance_lockfile(table, slot, LOCKFILE_REMOVED, 0);
     lock_table__forget_creator(table, slot);
     lock_table__rename_dentry(table, slot, name);
     lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
@@ -104,31 +104,11 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     } else if (is_alias || lock_table__is_data(table, slot) ||
                !has_room_aside(table, inode->charged_user.account)) {
         lock_table__drop_holder(table, dentry_at(table, slot)->holder);
-        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+        lock_table__advance_lockfile(table, slot, LOCKFILE_IS_DATA, 0);
     } else {
         set_aside(applying, slot, cause);
     }
     return names;
-}
-
-/* Whether a lockfile, a file in it, or an unlinked file that shares its lock is locked. The name
- * must then stay, or another program could create and lock a new file of that name (rule C19). */
-static bool is_in_use(const struct lock_table *table, const struct inode *inode)
-{
-    uint32_t slot = inode->dentries.head;
-    while (slot && !lock_table__locks_of(table, inode_of_dentry(table, slot)))
-        slot = dentry_at(table, slot)->siblings.next;
-    return slot || lock_table__locks_of(table, inode);
-}
-
-/* Marks a lockfile as lost to its holder. The name is not removed, because the file is still
- * locked. */
-static void lose_lockfile(struct lock_table *table, uint32_t slot)
-{
-    dentry_at(table, slot)->lockfile.state = LOCKFILE_LOST;
-    lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
-    if (inode_of_dentry(table, slot)->was_locked && !lock_table__has_pid(table, slot))
-        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
 }
 
 /* Returns how long after the last heartbeat a lockfile expires. A directory lasts at least as long
@@ -136,7 +116,7 @@ static void lose_lockfile(struct lock_table *table, uint32_t slot)
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
-    if (is_lost_lockfile(table, slot) && is_in_use(table, inode) &&
+    if (is_lost_lockfile(table, slot) && lock_table__is_in_use(table, slot) &&
         !is_revoked_lockfile(table, slot))
         return UINT32_MAX;
     uint32_t ms = lock_table__lockfile_lifetime_ms(table, slot);
@@ -184,17 +164,11 @@ int lock_table__expire_lockfiles(struct applying *applying)
         if (dentry_at(table, slot)->lockfile.session != session ||
             lifetime_ms(table, slot) > command->session.silent_ms)
             continue;
-        if (lock_table__outlasts_node(table, slot)) {
-            /* The session can now end. A holder that was only cut off keeps its record, so that it
-             * can still remove the file or write its PID. */
-            lock_table__await_pid(applying->table, slot);
-            names++;
-        } else if (is_in_use(table, inode_of_dentry(table, slot)) &&
-                   !is_revoked_lockfile(table, slot)) {
-            lose_lockfile(applying->table, slot);
-            names++;
-        } else {
+        if (lock_table__must_remove(table, slot, LOCKFILE_EXPIRES)) {
             names += expire(applying, slot, CAUSE_EXPIRED);
+        } else {
+            lock_table__advance_lockfile(applying->table, slot, LOCKFILE_EXPIRES, 0);
+            names++;
         }
     }
     return 0;
@@ -210,23 +184,17 @@ static bool must_kill_holder(const struct lock_table *table, uint32_t slot)
             !lock_table__session(table, holder_at(table, holder)->node));
 }
 
-static bool is_lockfile(const struct lock_table *table, uint32_t slot)
-{
-    return dentry_at(table, slot)->lockfile.session;
-}
-
 static bool has_living_holder(const struct lock_table *table, uint32_t slot)
 {
-    const struct dentry *name = dentry_at(table, slot);
-    return name->lockfile.session && holder_at(table, name->holder)->state == HOLDER_LIVES;
+    return is_lockfile(table, slot) &&
+           holder_at(table, dentry_at(table, slot)->holder)->state == HOLDER_LIVES;
 }
 
 /* Whether the lockfile is a directory that contains a dentry for which `test` is true. */
 static bool contains(const struct lock_table *table, uint32_t slot,
                      bool (*test)(const struct lock_table *, uint32_t))
 {
-    uint32_t in =
-        dentry_at(table, slot)->lockfile.session ? inode_of_dentry(table, slot)->dentries.head : 0;
+    uint32_t in = is_lockfile(table, slot) ? inode_of_dentry(table, slot)->dentries.head : 0;
     while (in && !test(table, in))
         in = dentry_at(table, in)->siblings.next;
     return in;
@@ -250,7 +218,7 @@ bool lock_table_is_end_early(const struct lock_table *table, const struct holder
         return contains(table, name, is_revoked_lockfile);
     if (!is_lockfile(table, name))
         return false;
-    const bool is_locked = is_in_use(table, inode_of_dentry(table, name));
+    const bool is_locked = lock_table__is_in_use(table, name);
     /* Accept the first report of a kill even if the lockfile is locked and so cannot be removed
      * yet. That report marks the lockfile as lost, which lets other nodes change it. */
     if (end->how == ENDING_KILLED)
@@ -262,8 +230,8 @@ bool lock_table_is_end_early(const struct lock_table *table, const struct holder
 static void end_after_kill(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
-    if (is_in_use(table, inode_of_dentry(table, slot))) {
-        lose_lockfile(table, slot);
+    if (!lock_table__must_remove(table, slot, LOCKFILE_HOLDER_KILLED)) {
+        lock_table__advance_lockfile(table, slot, LOCKFILE_HOLDER_KILLED, 0);
         return;
     }
     holder_at(table, dentry_at(table, slot)->holder)->state = HOLDER_ENDED;

@@ -33,7 +33,7 @@ static bool is_of_last_boot(const struct lock_table *table, const struct holder 
 
 static bool has_lockfile(const struct lock_table *table, const struct holder *holder)
 {
-    return dentry_at(table, holder->dentry)->lockfile.session;
+    return is_lockfile(table, holder->dentry);
 }
 
 /* Returns a hash of a lockfile's path. Lost lockfiles are looked up by path rather than by id,
@@ -344,7 +344,7 @@ static uint64_t node_at_work(const struct lock_table *table, const struct dentry
     const struct holder *holder = holder_at(table, dentry->holder);
     if (holder->state == HOLDER_ENDED)
         return 0;
-    if (dentry->lockfile.session)
+    if (phase_is_lockfile(dentry->lockfile.phase))
         return session_at(table, dentry->lockfile.session)->node;
     const struct table_session *session = session_of_node(table, holder->node);
     return session->state == TABLE_SESSION_LIVE ? session->node : 0;

@@ -10,7 +10,7 @@
  * Even then, other nodes cannot remove the name. The holder may have unlocked the file while its
  * node was cut off, and in that case it keeps running until shortly before the lockfile expires.
  */
-#include "fs/state/lock_table_internal.h"
+#include "lockfile_phases.h"
 
 /* Whether the lockfile's holder is `locker`, the process on `node` that has locked the file, or
  * `opener`, the process that has opened it. If the holder is unknown, any process on the lockfile's
@@ -20,7 +20,7 @@ static bool is_holder(const struct lock_table *table, uint32_t slot, uint64_t no
 {
     const struct dentry *dentry = dentry_at(table, slot);
     const struct process_id *holders = holder_at(table, dentry->holder)->processes;
-    return dentry->lockfile.session && session_at(table, dentry->lockfile.session)->node == node &&
+    return is_lockfile(table, slot) && session_at(table, dentry->lockfile.session)->node == node &&
            (!dentry->holder || process_is_among(&locker, holders) ||
             process_is_among(&opener, holders));
 }
@@ -67,7 +67,7 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
                               struct lockfile_view *ret_view)
 {
     uint32_t slot = lock_table__dentry_by_id(table, after);
-    if (!dentry_at(table, slot)->lockfile.session)
+    if (!is_lockfile(table, slot))
         slot = table->lockfiles.head;
     for (; slot; slot = dentry_at(table, slot)->in_lockfiles.next) {
         const struct dentry *dentry = dentry_at(table, slot);
@@ -91,22 +91,17 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
     return false;
 }
 
-/* If a holder locks its own lockfile, and the file contains no PID, treat it as an ordinary file
- * until a PID is written. Programs such as Lucene create a file with O_EXCL only in order to lock
- * it, and the file's existence means nothing. A file that was not created exclusively stays
- * ordinary, because the next process will write its PID before it waits for the lock, too. */
 static void review_request(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    if (!dentry_at(table, slot)->lockfile.session)
+    if (!is_lockfile(table, slot))
         return;
     inode_of_dentry(table, slot)->was_locked = true;
     if (is_holder(table, slot, command->node, command->process,
                   (struct process){.pid = command->claim.opener.pid,
-                                   .start = command->claim.opener.start}) &&
-        (dentry_at(table, slot)->lockfile.is_plain || !lock_table__has_pid(table, slot)))
-        lock_table__await_pid(table, slot);
+                                   .start = command->claim.opener.start}))
+        lock_table__advance_lockfile(table, slot, LOCKFILE_HOLDER_LOCKS, 0);
 }
 
 void lock_table__lock_requested(struct applying *applying)
@@ -125,23 +120,20 @@ void lock_table__lock_requested(struct applying *applying)
 static void review_end(struct lock_table *table, uint32_t slot, const struct claim *claim,
                        enum effect_cause cause)
 {
-    struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
     const bool is_awaited = file_at(table, claim->file)->waiters_count;
-    if (!lockfile->session || is_lost_lockfile(table, slot))
+    enum lockfile_event event;
+    if (!is_lockfile(table, slot))
         return;
     if (!is_holders_claim(table, slot, claim)) {
-        if (lockfile->state == LOCKFILE_OFFERED && !is_awaited && cause != CAUSE_CONVERTED)
-            lockfile->state = LOCKFILE_HELD;
+        if (is_awaited || cause == CAUSE_CONVERTED)
+            return;
+        event = LOCKFILE_OTHERS_UNLOCK;
     } else if (cause == CAUSE_RELEASED || cause == CAUSE_CONVERTED || cause == CAUSE_CANCELLED) {
-        lockfile->state = is_awaited ? LOCKFILE_OFFERED : LOCKFILE_HELD;
-    } else if (cause == CAUSE_FORCED && !lock_table__is_fenced(table, slot)) {
-        /* After `lockfs break`, a lockfile is normally removed once lockfs has killed its holder.
-         * Killing (fencing) is off for this holder, so take the lockfile from it now. */
-        lock_table__note_lost_lockfile(table, slot);
-        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+        event = is_awaited ? LOCKFILE_HOLDER_HANDS_OVER : LOCKFILE_HOLDER_UNLOCKS;
     } else {
-        lockfile->state = LOCKFILE_LOCK_LOST;
+        event = cause == CAUSE_FORCED ? LOCKFILE_LOCK_BROKEN : LOCKFILE_HOLDER_LOSES_LOCK;
     }
+    lock_table__advance_lockfile(table, slot, event, 0);
 }
 
 void lock_table__lock_ended(struct lock_table *table, const struct claim *claim,

@@ -6,7 +6,7 @@
  */
 #include <errno.h>
 
-#include "fs/state/lock_table_internal.h"
+#include "lockfile_phases.h"
 
 static const size_t in_inode = offsetof(struct dentry, in_inode);
 
@@ -412,7 +412,7 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
     lock_table__forget_creator(table, target);
     lock_table__note_name_removed(table, target);
     if (!lock_table__refresh_lockfile(applying, target, inode_at(table, inode)))
-        lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
+        lock_table__advance_lockfile(table, target, LOCKFILE_REMOVED, 0);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
     dentry->matches_only_pattern = lock_table__matches_only_pattern(table, applying->command->name);

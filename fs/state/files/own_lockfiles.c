@@ -83,7 +83,7 @@ bool lock_table_leads_to_own_lockfile(const struct lock_table *table, uint64_t n
     }
     for (uint32_t slot = table->holders_in_order.head; slot;) {
         const struct holder *holder = holder_at(table, slot);
-        if (holder->node == node && !dentry_at(table, holder->dentry)->lockfile.session &&
+        if (holder->node == node && !is_lockfile(table, holder->dentry) &&
             is_held_below(table, holder->dentry, session, id, &examined))
             return true;
         slot = holder->in_order.next;

@@ -40,9 +40,8 @@ enum pid_syntax lock_table_syntax_to_take(const struct lock_table *table, uint64
                               : lock_table__name_to_take(table, inode);
     if (dentry_at(table, slot)->was_exclusive || is_removed_lockfile(inode))
         return PID_IN_TEXT;
-    const bool counts = name.len ? dentry_at(table, slot)->lockfile.session ||
-                                       lock_table_is_lockfile_name(table, name)
-                                 : slot;
+    const bool counts =
+        name.len ? is_lockfile(table, slot) || lock_table_is_lockfile_name(table, name) : slot;
     return counts ? PID_ALONE : PID_NOWHERE;
 }
 
@@ -66,7 +65,7 @@ static bool is_being_taken(const struct applying *applying, const struct inode *
     const struct lock_table *table = applying->table;
     const struct dentry *dentry = dentry_at(table, lock_table__name_to_take(table, inode));
     const struct holder *holder = holder_at(table, dentry->holder);
-    return dentry->lockfile.state == LOCKFILE_AWAITS_PID && holder->number &&
+    return dentry->lockfile.phase == LOCKFILE_AWAITS_PID && holder->number &&
            holder->node != applying->command->node &&
            is_young_lockfile(&dentry->lockfile, applying->command);
 }
@@ -113,13 +112,13 @@ void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     struct dentry *dentry = dentry_at(table, slot);
-    if (!slot || dentry->lockfile.session ||
+    if (!slot || is_lockfile(table, slot) ||
         !lock_table__takes_lockfile(applying, inode_of_dentry(table, slot)) ||
         !lock_table__has_lockfile_name(table, slot))
         return;
     /* The file `job.lock/pid` is only a part of the lockfile `job.lock`. */
     const struct dentry *above = dentry_at(table, name_above(table, slot));
-    if (above->lockfile.session &&
+    if (phase_is_lockfile(above->lockfile.phase) &&
         holder_at(table, above->holder)->number == applying->command->file.holder.number)
         return;
     lock_table__drop_holder(table, dentry->holder);
@@ -127,14 +126,15 @@ void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
         return;
     /* A late undo of the name's creation must not remove the new holder's lockfile. */
     lock_table__forget_creator(table, slot);
-    dentry->lockfile = (struct lockfile){.is_plain = !dentry->was_exclusive};
+    dentry->lockfile =
+        (struct lockfile){.phase = dentry->lockfile.phase, .is_plain = !dentry->was_exclusive};
     /* A script that locks with mkdir would wait for ever at a directory without a PID file. */
     const bool is_in_lock =
         above->was_exclusive || (applying->command->file.holder.made_directory &&
                                  !lock_table__has_full_lockfile_name(table, slot));
     if (dentry->lockfile.is_plain && (!may_recreate(applying, slot) || is_in_lock))
         dentry->keeps_name = true;
-    lock_table__begin_lockfile(applying, slot, LOCKFILE_AWAITS_PID);
+    lock_table__begin_lockfile(applying, slot, false);
 }
 
 bool lock_table__refresh_lockfile(struct applying *applying, uint32_t slot,

@@ -7,6 +7,7 @@
 
 #include "description.h"
 #include "fs/base/text.h"
+#include "fs/state/files/lockfile_phases.h"
 
 /* The largest errno. */
 enum { ERROR_MAX = 4095 };
@@ -323,14 +324,16 @@ static bool restore_dentry(struct lock_table *table, const struct saved *saved)
         return false;
     struct lockfile lockfile = dentry->lockfile;
     lockfile.session = lock_table__session_of(table, saved->node, saved->incarnation);
-    if (!saved->node != !lockfile.session ||
+    if (lockfile.session && lockfile.phase == LOCKFILE_ORDINARY)
+        lockfile.phase = LOCKFILE_HELD;
+    if (!saved->node != !lockfile.session || phase_is_lockfile(lockfile.phase) == !saved->node ||
         (dentry->is_former &&
          (saved->node || inode->links || inode->former_name || directory->id != LOCK_TABLE_ROOT)))
         return false;
     const uint32_t slot = lock_table__put_dentry(table, dentry, saved->name);
     dentry_at(table, slot)->lockfile = lockfile;
     if (lockfile.session)
-        lock_table__put_lockfile(table, slot, lockfile.session);
+        lock_table__list_lockfile(table, slot, lockfile.session);
     return true;
 }
 
@@ -405,7 +408,7 @@ static bool are_inodes_complete(const struct lock_table *table)
         if (links != inode->links ||
             (inode->role == ROLE_UNLINKED &&
              (inode->former_name || !inode->claims_count == (inode->list == INODES_IN_USE))) ||
-            (inode->subdirectories && dentry_at(table, inode->names.head)->lockfile.session) ||
+            (inode->subdirectories && is_lockfile(table, inode->names.head)) ||
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))
             return false;
     }

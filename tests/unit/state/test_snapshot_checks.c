@@ -405,6 +405,8 @@ static void test_names_and_holders(void)
     REFUSED(LOCKFILE, it->name = SPAN("parent"));
     REFUSED(LOCKFILE, it->name = SPAN("former"));
     REFUSED(LOCKFILE, it->node = 2);
+    REFUSED(LOCKFILE, it->dentry.lockfile.phase = LOCKFILE_AWAITS_PID);
+    REFUSED(CHILD_NAME, it->dentry.lockfile.phase = LOCKFILE_OFFERED);
     REFUSED(HOLDER, it->holder.id = NEXT_ID);
     REFUSED(HOLDER, it->holder.state = 0);
     REFUSED(HOLDER, it->holder.dentry = 0);
