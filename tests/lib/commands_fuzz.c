@@ -8,10 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/state/queries.h"
+#include "fs/state/quotas.h"
 #include "fs/state/saving/snapshot.h"
 #include "fs/state/sessions.h"
 #include "fs/wire/command_codec.h"
+#include "fs/wire/format.h"
 #include "fuzz.h"
+#include "lockfile_invariants.h"
 
 enum { NODES = 3 };
 /* A command's work must not be controlled by any of its fields, so all commands are cheap in this
@@ -43,6 +47,12 @@ static void ignore(void *context, const struct effect *effect)
 static void make_next(const struct lock_table *table, struct command *command)
 {
     struct session_view session = {.incarnation = 0};
+    /* A leader never lowers the format, which would change how the PIDs of holders are read. A
+     * table without a format behaves as in the latest one. */
+    const uint32_t format = lock_table_get_settings(table).format;
+    if (command->type == COMMAND_FORMAT && lock_table_used(table, POOL_HOLDERS) &&
+        (uint32_t)command->cluster.format < (format ? format : FORMAT))
+        command->cluster.format = format;
     if (command_is_leaders(command->type))
         return;
     command->node = 1 + command->node % NODES;
@@ -84,6 +94,7 @@ void fuzz_commands(const uint8_t *data, size_t size)
             const uint64_t before = lock_table_work(table);
             lock_table_apply(table, &command, ignore, NULL);
             assert(lock_table_work(table) - before <= WORK_MAX);
+            lockfile_require_invariants(table);
         }
         data += 2 + len;
         size -= 2 + len;

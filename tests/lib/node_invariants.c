@@ -14,6 +14,7 @@
 #include "fs/node/node_internal.h"
 #include "fs/node/requests/requests_internal.h"
 #include "fs/node/session/session_internal.h"
+#include "lockfile_invariants.h"
 #include "unchecked.h"
 
 /* Calls are skipped as needed to examine at most this many records per call on average. */
@@ -573,7 +574,7 @@ const char *node_broken_invariant(const struct node *node)
     free(audit.handles);
     free(audit.inodes);
     free(audit.fence_uses);
-    return audit.broken;
+    return audit.broken ? audit.broken : lockfile_broken_invariant(requests->table);
 }
 
 void node_require_invariants(const struct node *node)

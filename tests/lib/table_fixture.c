@@ -11,6 +11,7 @@
 
 #include "fs/state/saving/snapshot.h"
 #include "fs/state/sessions.h"
+#include "lockfile_invariants.h"
 #include "span_of.h"
 #include "write_set_check.h"
 
@@ -85,6 +86,7 @@ struct command_result table_fixture_apply(struct table_fixture *fixture,
                (int)command->type, changed);
         exit(1);
     }
+    lockfile_require_invariants(fixture->table);
     return result;
 }
 

@@ -28,7 +28,7 @@ struct table_fixture *table_fixture_open_with(const struct lock_table_limits *li
 void table_fixture_close(struct table_fixture *fixture);
 
 /* Applies the command as it is. Ends the test if the command changes anything outside its predicted
- * write set. */
+ * write set, or breaks the invariant of lockfiles. */
 struct command_result table_fixture_apply(struct table_fixture *fixture,
                                           const struct command *command);
 /* Applies a command of a node, or of the leader if `node` is 0. Fills in its session and number. */
