@@ -93,7 +93,10 @@ def lockfiles(one, two):
            "the lockfiles outlast the refused calls of another node")
     for name in ("directory.lock", "link.lock"):
         t.note(b.shell("'%s/lockfs' release --force %s" % (t.BUILD, name)).stderr)
-    t.same(a.listdir("."), ["file.lock"], "lockfs release --force removes another node's lockfiles")
+    t.ok(a.is_killed(), "lockfs release --force kills the process whose PID is in another node's lockfiles")
+    a = one.agent()
+    a.chdir(one.path("files", "errors"))
+    t.ok(t.comes_true(lambda: not a.listdir(".")), "all lockfiles of that process are removed")
     t.same((a.shell(make + "; rm -r ./*").returncode, b.listdir(".")), (0, []),
            "the node that made the lockfiles can remove them")
     a.kill()

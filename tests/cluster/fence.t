@@ -266,21 +266,15 @@ def check_lockfile_break(node, other):
     t.ok("its processes were killed" in log, "lockfs log says why the other lockfiles were removed")
 
 
-def check_dispatcher(node, other):
-    """In a background job, $$ is the PID of the main script."""
-    script = "job() { (set -C; echo $$ >$F) && %s; }; job & echo $! >$N.job; exec $WORK"
-    for name, rest in (("stale", "exit"), ("busy", "sleep 600")):
-        main = f.Job(node, "files/%s.lock" % name, script % rest)
-        job = int(t.cat(main.notes + ".job"))
-        t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
-        result = break_lock(other, main.name)
-        t.same((result.returncode, main.state()), (0, "runs"),
-               "the break of a %s holder's lockfile spares the main script" % name)
-        t.ok(("killed nobody" if name == "stale" else "[%d]" % job) in result.stderr,
-             "lockfs break says what became of the %s holder" % name)
-        t.ok(t.comes_true(lambda: f.state(node, job) == "ended"), "the %s holder does not outlive the break" % name)
-    t.ok(t.comes_true(lambda: "stale.lock: stopped nobody: no process of the holder was found" in node.log()),
-         "the log says that no holder was found")
+def check_background_job(node, other):
+    """In a background job, $$ is the PID of the main script, which is therefore the holder."""
+    script = "job() { (set -C; echo $$ >$F) && sleep 600; }; job & echo $! >$N.job; exec $WORK"
+    main = f.Job(node, "files/background.lock", script)
+    job = int(t.cat(main.notes + ".job"))
+    t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
+    result = break_lock(other, main.name)
+    t.ok(result.returncode == 0 and f.reach_state("ended", main) and t.comes_true(lambda: f.state(node, job) == "ended"),
+         "the break of a background job's lockfile kills the main script and the job")
 
 
 def check_presumed(node, other):
@@ -291,8 +285,7 @@ def check_presumed(node, other):
             break_lock(other, job.name)
             t.ok(f.reach_state("ended", job), "with fence all, a break kills the script of `%s`" % creator)
     program = sys.executable + " -Sc 'import os, time; os.mkdir(os.environ[\"F\"]); time.sleep(600)'"
-    for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'",
-                                     "(mkdir $F; exit)")):
+    for number, holder in enumerate((program, "sh -c 'set -C; echo $$ >$F; sleep 600'", "sh -c 'mkdir $F; sleep 600'")):
         caller = f.Job(node, "files/called-%d.lock" % number, holder + " & $WORK; true")
         t.wait_until(lambda: exists(other, caller.name))
         t.same((break_lock(other, caller.name).returncode, caller.state()), (0, "runs"),
@@ -340,7 +333,7 @@ def of_lockfiles():
     other = cluster.leader()
     node = cluster.others(other)[0]
     check_lockfile_break(node, other)
-    check_dispatcher(node, other)
+    check_background_job(node, other)
     check_presumed(node, other)
     check_silent(cluster, node, other)
     check_lockfile_stop(node, other)

@@ -527,28 +527,6 @@ int process_signal(const struct process *process, int signal_number, uint32_t se
 
 /* The relatives of a process that creates a lockfile or writes a PID into one */
 
-/* Whether a subshell may have been started with `&`. With job control, it then leads a process
- * group. Otherwise it ignores SIGQUIT, as POSIX demands and as bash 5.2, dash 0.5.12 and BusyBox
- * 1.35 do. But if the whole script is in the background, all its subshells ignore that signal. One
- * of them is then in the foreground if the script is waiting, and has no other child. */
-static bool is_background_job(const struct proc_stat *subshell)
-{
-    char sleeps_in[PROC_TEXT_BYTES];
-    struct proc_stat script;
-    uint32_t children[2];
-
-    if (subshell->group == subshell->process.pid)
-        return true;
-    if (!(subshell->ignored_signals & SIGNAL_BIT(SIGQUIT)))
-        return false;
-    /* bash itself always ignores SIGQUIT, but SIGINT only in the background. */
-    return proc_read_stat(subshell->parent, &script) != 0 ||
-           !(script.ignored_signals & SIGNAL_BIT(SIGINT)) ||
-           proc_read_children(subshell->parent, children, 2) != 1 ||
-           proc_read_guarded(subshell->parent, "wchan", sleeps_in) != 0 ||
-           !strstr(sleeps_in, "do_wait");
-}
-
 static struct relative relative_of(const struct proc_stat *status)
 {
     const uint64_t pf_forknoexec = 0x40; /* PF_FORKNOEXEC in linux/sched.h */
@@ -619,10 +597,7 @@ bool process_lineage(const struct node_request *request, uint32_t number,
         return false;
     do {
         child = status;
-        struct relative relative = relative_of(&child);
-        relative.is_foreground =
-            ret_lineage->count && relative.is_subshell && !is_background_job(&child);
-        ret_lineage->ancestors[ret_lineage->count++] = relative;
+        ret_lineage->ancestors[ret_lineage->count++] = relative_of(&child);
         seeks_number &= !shares_pids || child.process.pid != number;
     } while ((seeks_number ||
               lineage_acts_for_parent(ret_lineage, ret_lineage->count - 1, request->op)) &&

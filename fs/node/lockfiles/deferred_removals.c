@@ -328,8 +328,7 @@ static void abandon_pid_write(struct requests *requests, const struct command *c
         return;
     lock_table_get_holder_of(requests->table, command->inode, &present);
     if (present.node != requests->step->config.id || present.number != verdict->number)
-        recent_put(&requests->lockfiles->given_up,
-                   write_key(present.inode, fenced_among(verdict->processes)));
+        recent_put(&requests->lockfiles->given_up, write_key(present.inode, verdict->processes));
 }
 
 void lockfiles_abandon_change(struct requests *requests, struct request *request)

@@ -225,8 +225,6 @@ static void presume(const struct node_request *request, struct holder_verdict *v
         const struct relative *relative = &lineage->ancestors[i];
         if (i && relative->is_interactive)
             break;
-        verdict->is_for_script =
-            i >= 2 && (i == 2 || verdict->is_for_script) && lineage->ancestors[i - 1].is_foreground;
         verdict->processes[i < LIMIT_HOLDER_PROCESSES ? i : LIMIT_HOLDER_PROCESSES - 1] =
             process_id_of(&relative->process);
         if (!lineage_acts_for_parent(lineage, i, request->op))
@@ -249,55 +247,6 @@ static bool is_holder_pid(const struct lineage *lineage, const struct process_id
             return true;
     }
     return false;
-}
-
-/* Whether a program writes the first PID into an exclusively created lockfile for the script with
- * that PID. Examples are `set -C; cat >FILE`, `mkdir DIR; tee DIR/pid`, and mv(1) from another
- * filesystem. A program that both creates and fills a directory is copying it. */
-static bool fills_for_script(const struct node_request *request, const struct change *change)
-{
-    const struct holder_view *present = &change->present;
-    const struct process *named = &request->lineage->named.process;
-    const bool is_creator = present->processes[0].pid == request->process.pid;
-    if (present->number || (is_creator && present->inode != change->file))
-        return false;
-    return process_is_among(named, present->processes) ||
-           (is_creator && local__same_process(named, &request->lineage->ancestors[1].process));
-}
-
-/*
- * Decides whether fencing may stop the process whose PID is in the lockfile. If so, returns a PID
- * of 0, and otherwise the process to stop instead.
- *
- * The named process may be stopped only if it is the writer, a shell for which the writer acts, or
- * a child of these. The search ends at a background job, in which $$ is the PID of the main script,
- * a bystander.
- */
-static struct process_id fenced_instead(const struct node_request *request,
-                                        const struct change *change)
-{
-    const struct lineage *lineage = request->lineage;
-    const bool acts_for_parent = lineage->ancestors[0].is_subshell ||
-                                 fills_for_script(request, change) || request->op != NODE_OP_WRITE;
-    struct process_id worker = {.pid = 0};
-    for (size_t i = 0; i < lineage->count; i++) {
-        const struct process *process = &lineage->ancestors[i].process;
-        if (process->pid == lineage->named.process.pid || process->pid == lineage->named.parent)
-            return (struct process_id){.pid = 0};
-        worker = process_id_of(process);
-        if (!(i ? lineage->ancestors[i].is_foreground : acts_for_parent))
-            break;
-    }
-    return worker;
-}
-
-/* Whether the process is already fenced as a presumed holder. With `fence all`, a script that has
- * run `mkdir DIR` thus stays fenced after `echo $$ | tee DIR/pid`. */
-static bool is_fenced_already(const struct holder_view *holder, const struct process *process)
-{
-    const struct process_id fenced[LIMIT_HOLDER_PROCESSES] = {holder->processes[0],
-                                                              holder->processes[1]};
-    return holder->fence_key && !holder->number && process_is_among(process, fenced);
 }
 
 /* Whether the request shows that the lockfile's creator is only copying it. A tool that locks for
@@ -340,8 +289,6 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     verdict = (struct holder_verdict){.number = lineage->number,
                                       .processes = {process_id_of(named)},
                                       .comm = {named->comm, strlen(named->comm)}};
-    if (!is_fenced_already(&change.present, named))
-        verdict.processes[1] = fenced_instead(request, &change);
     verdict.made_directory = is_own && has_made_directory(requests, change.file, named);
     /* Under a claim, a PID file is only information, and must not keep the next holder out. */
     verdict.takes_lockfile =

@@ -242,8 +242,7 @@ int lockfiles_confirm_pid_write(struct requests *requests, const struct command 
         return -ESTALE;
     if (!holder.fence_key)
         return 0;
-    recent_forget(&requests->lockfiles->given_up,
-                  write_key(holder.inode, fenced_among(holder.processes)));
+    recent_forget(&requests->lockfiles->given_up, write_key(holder.inode, holder.processes));
     if (holder.number && holder.number == command->file.holder.number)
         recent_forget(&requests->lockfiles->given_up, holder.fence_key);
     return 0;

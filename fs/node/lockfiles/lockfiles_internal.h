@@ -111,10 +111,4 @@ static inline uint64_t write_key(uint64_t inode, const struct process_id *fenced
     return hash_number(hash_number(hash_number(inode) + fenced->pid) + fenced->start);
 }
 
-/* If a lockfile with a PID has a second holder, that one is fenced. */
-static inline const struct process_id *fenced_among(const struct process_id *holders)
-{
-    return &holders[holders[1].pid != 0];
-}
-
 #endif

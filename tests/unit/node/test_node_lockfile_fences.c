@@ -38,7 +38,7 @@ static int call_as(const char *comm, struct node_request request)
     const uint32_t slot = nodes_ask(nodes, N, request, HOLDER);
     const int error = nodes_wait(nodes, N, slot, TIMEOUT_MS);
     const struct node_reply *reply = nodes_reply(nodes, N, slot);
-    if (!error && node_makes_new_name(&request)) {
+    if (!error && (node_makes_new_name(&request) || request.op == NODE_OP_CREATE)) {
         file = (struct nodes_file){N, reply->inode, reply->handle};
         lockfile = reply->attr.ino;
     }
@@ -52,6 +52,16 @@ static int create_in(uint64_t parent, const char *name)
                                                 .name = span_of(name),
                                                 .mode = 0644,
                                                 .open = {.exclusive = true, .write = true}});
+}
+
+/* Opens a file as a shell does for `>`. */
+static int open_plainly(const char *name)
+{
+    return call_as("job", (struct node_request){.op = NODE_OP_CREATE,
+                                                .inode = directory,
+                                                .name = span_of(name),
+                                                .mode = 0644,
+                                                .open = {.write = true}});
 }
 
 static int write_text(const char *text)
@@ -209,7 +219,7 @@ static void test_copy(const char *deed, struct node_request request, bool is_cop
 }
 
 /* SCRIPT is the child of MAIN, and the parent of HOLDER. HOLDER puts a PID into a lockfile. */
-static void test_whose_pid(bool is_subshell, enum node_op op, uint32_t pid, uint32_t fenced)
+static void test_whose_pid(bool is_subshell, enum node_op op, uint32_t pid)
 {
     enum { MAIN = SCRIPT - 1, CHILD = HOLDER + 1 };
     struct lineage lineage = {
@@ -237,10 +247,10 @@ static void test_whose_pid(bool is_subshell, enum node_op op, uint32_t pid, uint
     nodes_wait(nodes, N, nodes_ask(nodes, N, request, HOLDER), TIMEOUT_MS);
     bool is_alone = true;
     for (uint32_t each = MAIN; each <= CHILD; each++)
-        is_alone &= (nodes_fence(nodes, N, each)->id != 0) == (each == fenced);
-    tap_ok(is_alone, "the PID %u in a %s of a %s fences only process %u", pid,
-           op == NODE_OP_WRITE ? "file" : "link", is_subshell ? "subshell" : "program", fenced);
-    nodes_process_ended(nodes, N, fenced == pid ? MAIN : fenced);
+        is_alone &= (nodes_fence(nodes, N, each)->id != 0) == (each == pid);
+    tap_ok(is_alone, "the PID %u in a %s of a %s fences only that process", pid,
+           op == NODE_OP_WRITE ? "file" : "link", is_subshell ? "subshell" : "program");
+    nodes_process_ended(nodes, N, pid == MAIN ? HOLDER : MAIN);
     settle();
     tap_equal(nodes_unlink(nodes, A, "l", "j.lock", OPERATOR), -EBUSY,
               "the living process %u protects that lockfile", pid);
@@ -421,20 +431,6 @@ static void test_late_pid(bool has_timeout)
               "a late PID is fenced only if its write has succeeded");
 }
 
-static void open_plainly(const char *name)
-{
-    const struct node_request create = {.op = NODE_OP_CREATE,
-                                        .inode = directory,
-                                        .name = span_of(name),
-                                        .mode = 0644,
-                                        .open.write = true};
-    const uint32_t slot = nodes_ask(nodes, N, create, HOLDER);
-    nodes_wait(nodes, N, slot, TIMEOUT_MS);
-    const struct node_reply *reply = nodes_reply(nodes, N, slot);
-    file = (struct nodes_file){N, reply->inode, reply->handle};
-    lockfile = reply->attr.ino;
-}
-
 static int put_pid(bool renames, bool is_answered)
 {
     const struct node_request rename = {.op = NODE_OP_RENAME,
@@ -524,8 +520,8 @@ static void test_copied_pid(void)
             (struct node_request){
                 .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
     create_in(file.inode, "pid");
-    tap_ok(!write_pid_of_script(HOLDER) && !nodes_fence(nodes, N, SCRIPT)->id,
-           "a script is not fenced for a copy of a directory with its PID");
+    tap_ok(!write_pid_of_script(HOLDER) && nodes_fence(nodes, N, SCRIPT)->id,
+           "a script holds even a copy of a lockfile directory that has its PID");
 }
 
 static void test_shorter_pid(void)
@@ -870,13 +866,13 @@ int main(void)
 {
     test_no_fencer();
     test_who_is_fenced();
-    test_whose_pid(false, NODE_OP_WRITE, HOLDER + 1, HOLDER + 1);
-    test_whose_pid(false, NODE_OP_WRITE, SCRIPT, SCRIPT);
-    test_whose_pid(false, NODE_OP_WRITE, SCRIPT - 1, HOLDER);
-    test_whose_pid(true, NODE_OP_WRITE, SCRIPT, SCRIPT);
-    test_whose_pid(true, NODE_OP_WRITE, SCRIPT - 1, SCRIPT);
-    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT, SCRIPT);
-    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT - 1, SCRIPT);
+    test_whose_pid(false, NODE_OP_WRITE, HOLDER + 1);
+    test_whose_pid(false, NODE_OP_WRITE, SCRIPT);
+    test_whose_pid(false, NODE_OP_WRITE, SCRIPT - 1);
+    test_whose_pid(true, NODE_OP_WRITE, SCRIPT);
+    test_whose_pid(true, NODE_OP_WRITE, SCRIPT - 1);
+    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT);
+    test_whose_pid(false, NODE_OP_SYMLINK, SCRIPT - 1);
     test_directory("a subshell");
     test_directory("any program");
     test_copy("fills its directory",
