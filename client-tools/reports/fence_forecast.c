@@ -31,6 +31,9 @@ static const struct {
     {"invisible", "would stop nobody: the holder is outside the PID namespace of lockfsd"},
     {"no_pid", "would stop nobody: the lockfile does not contain its holder's PID, and the "
                "setting fence is not 'all'"},
+    {"stays",
+     "would stop nobody, so the lockfile does not expire: its holder is spared, has locked "
+     "by making the directory, or took it before fencing applied"},
     {"data", "would stop nobody: the lockfile looks like data, and contains no PID"},
     {"manual", "would stop nobody: a manual lock has no process"},
     {"ended", "would stop nobody: no process of the holder was found"},

@@ -45,9 +45,10 @@
           "how long the lock stays unavailable after a holder is lost", \
           "0 to 1d", \
           .kind = VALUE_DURATION, .max = LIMIT_DELAY_MS) \
-    SPECIAL(FENCE, 0, 0, 0, 20, "fence", "off|on", \
-          "with off, future holders are never paused or killed; on follows the cluster's setting", \
-          "off, or on to follow the cluster's setting", \
+    SPECIAL(FENCE, 0, 0, 0, 20, "fence", "off|on|all", \
+          "with off, future holders are never paused or killed; on follows the cluster's " \
+          "setting; all includes lockfiles without a PID", \
+          "off, on to follow the cluster's setting, or all unless that is off", \
           .kind = VALUE_WORD, .words = {"off", "on", "all"}, .type = COMMAND_SET_FENCE, \
           .in_command = offsetof(struct command, cluster.fence))
 

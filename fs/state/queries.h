@@ -19,6 +19,7 @@ struct lock_view {
     uint32_t ttl_ms; /* the lock's own TTL; 0 if it has none */
     uint32_t delay_ms;
     bool is_unfenced; /* the lock's `.fence` is off, so its holders are not paused or killed */
+    bool fences_all;  /* its `.fence` is `all` */
     enum release_mode release;
     uint64_t last_token;
     /* When the lock was created or touched, or a child lock or claim in it was last added or

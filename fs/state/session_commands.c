@@ -10,6 +10,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/base/own_join_token.h"
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 /* Whether the command proves that the node's previous daemon is dead. It does if the new daemon has
@@ -87,8 +89,13 @@ static void retire_node(struct applying *applying, uint64_t node)
     for (uint32_t at = 0; (at = lock_table__next_session_of(applying->table, node, at));)
         memcpy(session_at(applying->table, at)->former_name, member->name,
                strlen(member->name) + 1);
-    if (slot)
-        retire(applying, slot, CAUSE_EXPIRED);
+    if (!slot)
+        return;
+    for (uint32_t i = 0; i < applying->table->members_count; i++)
+        if (applying->table->members[i].join_token == own_join_token_number(node) &&
+            lock_table_has_format(applying->table, FORMAT_LOCKFILES_STAY))
+            session_at(applying->table, slot)->is_replaced = true;
+    retire(applying, slot, CAUSE_EXPIRED);
 }
 
 /* Makes room by retiring the session of a node that has left the cluster. Node ids are never

@@ -212,8 +212,11 @@ def steady(seed, meanwhile):
     rounds.play("live_restarts", STEADY_MAX_S, live_restarts, lambda _: live_restarts.counts.total() >= LIVE_RESTARTS, steady=True)
     rounds.shell("for f in .ttl files/.ttl; do echo %d >|$f; done" % IDLE_TTL_S)
     drain = faults.Faults(fleet, ["drain"], seed, 0.5)
+    # With fencing, the clients' lockfiles without a PID would stay, and would not delay the removal.
+    rounds.shell("echo off >|files/.fence")
     rounds.play("removal", STEADY_MAX_S, drain, lambda directory: "begin" in t.cat(directory + "/faults.log"),
                 works=["lockfiles"])
+    rounds.shell("echo on >|files/.fence")
     rounds.idle(meanwhile)
     rounds.finish("without faults")
 

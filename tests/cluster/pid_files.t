@@ -93,9 +93,9 @@ def body():
     t.ok(t.comes_true(lambda: not set(HOLDERS) & set(other.ls("files")), 90), "the lockfiles expire in a cut")
     for name, job in holders.items():
         t.same(job.state(), "paused", "by then, the holder of %s is paused" % name)
-    t.wait_until(lambda: not other.rows("files", "holders"))
-    t.same((in_directory.state(), other.ls("files", "running")), ("paused", ["pid"]),
-           "a script that locks with mkdir is paused, and leaves the PID by which its successor finds the lock stale")
+    t.same((in_directory.state(), other.ls("files", "running")), ("runs", ["pid"]),
+           "a script that locks with mkdir runs on, because its directory stays")
+    t.ok("busy" in p.run(other, "rm -r $F", F=other.path(in_directory.name)).stderr, "the PID file of that script stays protected")
     cluster.heal()
     t.ok(f.reach_state("ended", *holders.values()), "the holders are killed after the cut")
     for name, job in others.items():

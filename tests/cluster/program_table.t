@@ -63,7 +63,7 @@ def read_table():
     for name, _, _, _, process, machine, fenced, settings in lines:
         if not name.endswith(("†", "‡")):
             table[name] = ("files" if "`/locks/files`" in settings else "", process, machine,
-                           fenced == "yes", "all" if "`fence all`" in settings else "on",
+                           fenced == "yes", "all" if "`fence all` to free it" in settings else "on",
                            " ".join(re.findall(r"`lockfiles (.*?)`", settings)))
     t.same(sorted(table), sorted({way.name for way in k.METHODS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")
@@ -176,11 +176,12 @@ def cut_off(cluster, node, rows, runs, setting):
     t.note("with fence %s, %d of %d programs run on, in %d of %d ways: %s" %
            (setting, len(names), len({row.way.name for row in rows}), len(ways), len(runs),
             ", ".join(way.label for way in ways)))
-    t.same(sorted(names), sorted({row.way.name for row in rows if not row.fenced or row.fence not in ("on", setting)}),
+    t.same(sorted(names), sorted({row.way.name for row in rows if not row.fenced and (row.fence, setting) != ("all", "all")}),
            "with fence %s, a cut stops the programs for which the manual says so" % setting)
     t.same([way.label for way in ways if re.search(r"(echo|ln -s) \$\$", way.take)], [],
            "with fence %s, no script that writes its PID into its lockfile runs on" % setting)
     node.die()
+    return ways
 
 
 def separate_pids(cluster):
@@ -201,14 +202,17 @@ def body():
     # The machine dies first, so that its locks expire during the other parts.
     runs = hold(rows, victim, "machine")
     expect(rows, two, "machine", "while it holds", lambda row: "stays")
-    cut_off(cluster, victim, rows, runs, "on")
+    running_on = cut_off(cluster, victim, rows, runs, "on")
 
     for run in hold(rows, one, "process"):
         run.kill()
     expect(rows, two, "process", "after its process was killed", lambda row: row.process)
     contend([row for row in rows if row.way.atomic], (one, two))
+    # No program may run on beside a lock that was freed. Of a program's variants, those with a PID are stopped.
+    t.same([row.way.label for row in rows if row.way in running_on and row.machine != "stays"], [],
+           "the manual says that the lock stays wherever its program runs on")
     expect(rows, two, "machine", "after its machine has died",
-           lambda row: "stays" if row.pattern and row.fence == "all" else row.machine)
+           lambda row: row.machine if row.fenced or row.way in running_on else "free")
 
     # The dead machine returns, so that there is still a quorum after the next cut.
     cluster.heal()
@@ -217,7 +221,7 @@ def body():
     one.put("fence all\n", ".lockfs", "settings")
     cut_off(cluster, one, rows, hold(rows, one, "cut"), "all")
     expect([row for row in rows if row.fence == "all"], two, "cut", "after its machine has died under fence all",
-           lambda row: row.machine)
+           lambda row: "free")
 
 
 t.main(body, limit_s=480)

@@ -262,7 +262,7 @@ static void choose_file(struct forger *forger, struct file_command *file)
     choose_change(forger, &file->set);
     choose_verdict(forger, &file->holder);
     file->holder.takes_lockfile = bits & 96;
-    file->holder.is_for_script = bits & 128;
+    file->holder.is_stoppable = bits & 128;
     file->holder.made_directory = bits & 16;
     /* Independent choices would hardly ever agree well enough to take a lockfile. */
     if (bits & 64) {

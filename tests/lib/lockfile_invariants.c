@@ -90,7 +90,7 @@ static void check_name(struct audit *audit, uint32_t slot)
     REQUIRE(!name->is_former || (name->lockfile.phase == LOCKFILE_ORDINARY && !name->holder));
     REQUIRE(!name->lockfile.is_plain || !name->was_exclusive);
     REQUIRE(!name->lockfile.is_plain || inode->type != FILE_DIRECTORY);
-    REQUIRE(!name->keeps_name || !name->was_exclusive);
+    REQUIRE(!name->keeps_name || inode->type != FILE_DIRECTORY);
     if (name->holder)
         check_holder(audit, slot);
     if (is_lockfile(audit->table, slot))

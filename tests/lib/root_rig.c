@@ -76,8 +76,10 @@ int64_t root_submit(struct command command)
         change_as_user(&command.set);
     if (command.type == COMMAND_FILE_SETATTR)
         change_as_user(&command.file.set);
-    if (command.type >= COMMAND_FILE_CREATE && command.type <= COMMAND_FILE_WRITE)
+    if (command.type >= COMMAND_FILE_CREATE && command.type <= COMMAND_FILE_WRITE) {
         command.file.holder = root.holder;
+        command.file.holder.is_stoppable = root.holder.number && !root.is_spared;
+    }
     if (command.type >= COMMAND_FILE_CREATE && command.type <= COMMAND_FILE_SETATTR) {
         command.file.ended_namespace = root.ended_namespace;
         command.file.daemon_namespace = 1;

@@ -22,6 +22,7 @@ struct root_rig {
     struct pid_namespace pid_namespace;
     struct pid_namespace ended_namespace;
     struct holder_verdict holder;
+    bool is_spared; /* fencing would not stop the process whose PID is written */
     int64_t now_ms;
     /* Unless this is set, the table is saved to a snapshot and restored after each command. */
     bool skips_snapshots;

@@ -94,10 +94,11 @@ static void add_lock(struct facts *facts, const struct lock_table *table,
                      const struct lock_view *lock)
 {
     struct lock_view child = {.id = 0};
-    add(facts, (struct fact){lock->id,
-                             HASH(lock->uid, lock->gid, lock->mode, lock->limit, lock->ttl_ms,
-                                  lock->delay_ms, lock->is_unfenced, lock->release),
-                             lock_table_key_of(table, lock->id), LOCK, false});
+    add(facts,
+        (struct fact){lock->id,
+                      HASH(lock->uid, lock->gid, lock->mode, lock->limit, lock->ttl_ms,
+                           lock->delay_ms, lock->is_unfenced + 2 * lock->fences_all, lock->release),
+                      lock_table_key_of(table, lock->id), LOCK, false});
     if (lock->release == RELEASE_NEVER) {
         add_inode(facts, table, lock->id);
     } else {

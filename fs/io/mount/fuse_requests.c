@@ -171,7 +171,7 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
             asked->ended_namespace = creators;
     }
     proc_reader_set_waiting(asked->op == NODE_OP_CREATE ? asked->thread : 0);
-    if (needs->lineage && process_lineage(asked, needs->number, &io->lineage))
+    if (needs->lineage && process_lineage(asked, needs, &io->lineage))
         asked->lineage = &io->lineage;
     if (needs->host_names && io->lineage.may_signal)
         io->lineage.host_names = host_names_of(asked->process.pid);

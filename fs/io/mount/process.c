@@ -20,6 +20,8 @@
 
 #include "fs/io/os/compat.h"
 #include "fs/io/os/logging.h"
+#include "fs/io/proc/decide.h"
+#include "fs/io/proc/read.h"
 
 /* NS_GET_TGID_FROM_PIDNS, which linux/nsfs.h defines only since Linux 6.11. */
 #define GET_TGID_FROM_PIDNS _IOR(NSIO, 0x7, int)
@@ -577,8 +579,8 @@ static bool may_signal(uint32_t sender, uint32_t uid, uint32_t pid)
 
 /* Each read of /proc/PID/stat costs two thread switches, so this reads only the ancestors that can
  * affect which process counts as the lockfile's holder. */
-bool process_lineage(const struct node_request *request, uint32_t number,
-                     struct lineage *ret_lineage)
+static bool read_lineage(const struct node_request *request, uint32_t number,
+                         struct lineage *ret_lineage)
 {
     const uint32_t pid = request->process.pid;
     const bool shares_pids = request->pid_namespace.pid == 1;
@@ -612,6 +614,22 @@ bool process_lineage(const struct node_request *request, uint32_t number,
         return true;
     }
     return error != -EAGAIN && !proc_hides(found);
+}
+
+bool process_lineage(const struct node_request *request, const struct node_needs *needs,
+                     struct lineage *ret_lineage)
+{
+    if (!read_lineage(request, needs->number, ret_lineage))
+        return false;
+    struct seen_process named = {.process = ret_lineage->named.process};
+    const struct fence fence = {
+        .kind = FENCE_LOCKFILE,
+        .users = {[FENCE_HOLDER_AT] = request->uid, [FENCE_LOCK_OWNER_AT] = needs->lock_owner}};
+    ret_lineage->is_spared = !ret_lineage->may_signal || !read_holder_status(&named) ||
+                             decide_why_spared(&fence, &named);
+    if (ret_lineage->named.parent == 0)
+        ret_lineage->named.parent = named.parent;
+    return true;
 }
 
 int process_boot_id(uint8_t ret_boot_id[BOOT_ID_BYTES])

@@ -90,10 +90,10 @@ size_t process_ancestors(uint32_t pid, struct process *ret_processes, size_t max
 size_t process_cache_ancestors(struct process_cache *cache, const struct process *process,
                                bool may_reuse, uint64_t now_ms);
 
-/* Describes the caller of a request, its relevant ancestors, and the process whose PID is `number`
- * in the caller's namespace (0 for none). This is used to check the PID in a lockfile. Returns
- * false if the caller has exited, or if /proc hides either process. */
-bool process_lineage(const struct node_request *request, uint32_t number,
+/* Describes the caller of a request, its relevant ancestors, and the process whose PID is
+ * `needs->number` in the caller's namespace (0 for none). This is used to check the PID in a
+ * lockfile. Returns false if the caller has exited, or if /proc hides either process. */
+bool process_lineage(const struct node_request *request, const struct node_needs *needs,
                      struct lineage *ret_lineage);
 
 /* Whether this process is running and not about to end. */

@@ -92,6 +92,9 @@ static inline bool fence_is_inherited(const struct fence *fence)
            (fence->kind == FENCE_LOCKER && fence->processes[FENCE_CLOSER_AT].pid);
 }
 
+/* Returns why a process would be left running if it were in the process tree of a fence. */
+enum fence_spared decide_why_spared(const struct fence *fence, const struct seen_process *process);
+
 /* Answers the wanted decisions. Returns false if memory runs out, in which case the answers are
  * void and there is nothing to free. */
 bool decide_trees(const struct facts *facts, const struct fenced_mount *mount,

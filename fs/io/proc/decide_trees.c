@@ -46,7 +46,7 @@ struct builder {
 /* Interactive shells and terminal servers such as tmux are spared, because killing them would end
  * the user's unrelated work. This does not apply to the command of `lockfs run`, or to a server
  * that has taken the lock itself. */
-static enum fence_spared why_spared(const struct fence *fence, const struct seen_process *process)
+enum fence_spared decide_why_spared(const struct fence *fence, const struct seen_process *process)
 {
     const bool is_command =
         fence->kind == FENCE_COMMAND && process->parent == fence->processes[FENCE_LOCKER_AT].pid;
@@ -74,7 +74,7 @@ static void add_member(struct builder *builder, struct process_tree *tree,
         return;
     }
     tree->members = members;
-    members[tree->count++] = (struct tree_member){process, role, why_spared(fence, process)};
+    members[tree->count++] = (struct tree_member){process, role, decide_why_spared(fence, process)};
     builder->member_count++;
 }
 

@@ -377,6 +377,7 @@ static int parse_status(const char *text, struct proc_status *ret_status)
                                        .is_in_exec = *value_of(text, "\nVmExe:") == '0' &&
                                                      *value_of(text, "\nVmLib:") == '0',
                                        .pending = signals_of(text, "\nShdPnd:"),
+                                       .ignored = signals_of(text, "\nSigIgn:"),
                                        .is_being_killed = has_fatal_signal(text)};
     _Static_assert(LIMIT_COMM_BYTES >= 15, "the name fits");
     sscanf(text, "Name:%*c%15[^\n]", ret_status->name);

@@ -112,6 +112,7 @@ struct proc_status {
     bool has_memory;
     bool is_being_killed; /* a pending signal will end the process */
     uint64_t pending;     /* bit N - 1 is set if signal N is pending for the whole process */
+    uint64_t ignored;     /* likewise for the signals that it ignores */
     /* The process's PIDs in `depth` nested namespaces, from the namespace of /proc inwards to its
      * own. */
     uint32_t depth;

@@ -79,6 +79,9 @@ enum lack read_lack(const struct reader *reader, uint32_t uid,
 
 /* Reads the status of one process outside of a pass. Returns whether it is known to be alive. */
 bool read_status_now(struct reader *reader, struct seen_process *process);
+/* Reads what decide_why_spared() needs to know about the holder of a lockfile, which the caller has
+ * just identified in `process->process`. Returns false if that fails. */
+bool read_holder_status(struct seen_process *process);
 /* Whether the process still has its PID and its users. This is much cheaper than reading its
  * status, which it does only if in doubt. */
 bool read_is_unchanged(struct reader *reader, struct seen_process *process);

@@ -51,7 +51,7 @@ static uint32_t living_thread_of(const struct proc_stat *stat)
 }
 
 /* Stores the facts that can be read at any time. */
-static void take_status(const struct reader *reader, const struct proc_status *status,
+static void take_status(enum read_rights rights, const struct proc_status *status,
                         struct seen_process *process)
 {
     const pid_t pid = (pid_t)process->process.pid;
@@ -63,11 +63,10 @@ static void take_status(const struct reader *reader, const struct proc_status *s
     process->is_on_cpu = status->state == 'R';
     process->is_self = pid == getpid();
     process->is_system = pid == 1 || proc_is_lockfsd(status->name);
-    if (reader->rights == RIGHTS_OURS)
+    if (rights == RIGHTS_OURS)
         process->denies_signals = kill(pid, 0) != 0 && errno == EPERM;
     else
-        process->denies_signals =
-            reader->rights == RIGHTS_ROOT_ONLY && status->real && status->saved;
+        process->denies_signals = rights == RIGHTS_ROOT_ONLY && status->real && status->saved;
 }
 
 /* Stores the facts that cannot be read while the process is in execve(2). */
@@ -105,7 +104,7 @@ static bool update(struct reader *reader, struct seen_process *process)
         process->life = LIFE_ENDED;
     } else {
         process->life = LIFE_ALIVE;
-        take_status(reader, &status, process);
+        take_status(reader->rights, &status, process);
         if (!status.is_in_exec)
             take_stat(&stat, process);
     }
@@ -115,6 +114,22 @@ static bool update(struct reader *reader, struct seen_process *process)
 bool read_status_now(struct reader *reader, struct seen_process *process)
 {
     return update(reader, process) && process->life == LIFE_ALIVE;
+}
+
+/* The worker calls this for each PID that is written, so it avoids the two thread switches of
+ * reading `stat` unless the process may be a shell. It leaves out the owner of the user namespace,
+ * whose read can wait for the process. */
+bool read_holder_status(struct seen_process *process)
+{
+    struct proc_status status;
+    struct proc_stat stat = {.terminal = 0};
+
+    if (proc_read_status(process->process.pid, &status) != 0 ||
+        (status.ignored & SIGNAL_BIT(SIGTSTP) && proc_read_stat(process->process.pid, &stat) != 0))
+        return false;
+    take_status(RIGHTS_OURS, &status, process);
+    process->is_interactive = proc_is_interactive(&stat);
+    return true;
 }
 
 bool read__status(struct reader *reader, struct seen_process *process)

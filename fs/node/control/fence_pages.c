@@ -93,12 +93,13 @@ static bool add_next_lockfile(struct page *page)
     json_name(&json, "file", (struct span){lockfile.path, lockfile.path_len});
     add_fence(page, &json, is_here ? fencing_lockfile_row(requests->fencing, key) : 0,
               lockfile.has_ended                              ? "ended"
-              : key && !is_here                               ? "elsewhere"
+              : lockfile.is_fenced && !is_here                ? "elsewhere"
               : mode == FENCE_OFF                             ? "off"
               : is_here && !requests->step->config.has_fencer ? "no_fencer"
               : !lockfile.process.pid                         ? "invisible"
               : mode != FENCE_ALL && !lockfile.has_pid        ? "no_pid"
               : key && !lockfile.has_pid                      ? "data"
+              : lockfile.has_pid && !lockfile.is_fenced       ? "stays"
                                                               : "earlier");
     control__end_json(&json, page->text);
     return true;

@@ -6,6 +6,7 @@
 
 #include "control.h"
 #include "fs/state/settings.h"
+#include "fs/wire/format.h"
 
 bool control__is_own(const struct requests *requests, const struct node_request *request)
 {
@@ -161,11 +162,14 @@ int control__write_setting(struct requests *requests, const struct node_request 
     if (!setting_parse(setting, text_trim(request->write.data), requests->step->config.ttl_min_ms,
                        &command))
         return -EINVAL;
-    /* The owner may always turn fencing off, but may choose the mode `all` only if root has set
-     * `all` for the cluster. */
-    if (setting->control == CONTROL_FENCE && command.cluster.fence == FENCE_ALL &&
-        session_settings(requests->session).fence != FENCE_ALL)
-        return -EINVAL;
+    /* The owner may turn fencing off, but cannot turn it on against the cluster's setting. */
+    if (setting->control == CONTROL_FENCE && command.cluster.fence == FENCE_ALL) {
+        const enum fence_mode mode = session_settings(requests->session).fence;
+        if (mode == FENCE_OFF)
+            return -EINVAL;
+        if (mode == FENCE_ON && !lock_table_has_format(requests->table, FORMAT_LOCKFILES_STAY))
+            return -EOPNOTSUPP;
+    }
     if (command.type == COMMAND_SET_LOCK)
         command.set.caller_uid = request->uid;
     return inflight__submit(requests, request, &command, 0, false);

@@ -8,6 +8,7 @@
  * script that ran the creator.
  */
 #include "fs/state/files/pid_files.h"
+#include "fs/wire/format.h"
 #include "lockfiles_internal.h"
 
 /* Returns the id of the ordinary file that a request writes, or of the directory in which the
@@ -43,6 +44,8 @@ struct change {
     bool may_take;              /* it takes a lockfile, provided that `pid` is the caller's own */
     struct holder_view present; /* the running holder on this node, if any */
     uint64_t file;              /* the inode that is written, linked or renamed */
+    uint64_t directory;         /* the directory in which the lockfile is */
+    uint32_t lock_owner;        /* the owner of its directory for files */
     struct found_pid pid;       /* points into `buffer` or into the request */
     char buffer[LIMIT_LOCKFILE_BYTES];
 };
@@ -120,6 +123,12 @@ static bool examine(const struct requests *requests, const struct node_request *
     const enum pid_syntax syntax = syntax_to_take(requests, request, change);
     if (!change->fills && syntax == PID_NOWHERE)
         return false;
+    struct inode_view inode = {.id = 0};
+    struct lock_view lock = {.uid = 0};
+    lock_table_get_inode(table, id, &inode);
+    lock_table_get_lock(table, inode.lock, &lock);
+    change->directory = request->op == NODE_OP_WRITE ? inode.parent : id;
+    change->lock_owner = lock.uid;
     const struct span content = content_after(requests, request, change);
     const uint32_t expected = request->lineage ? request->lineage->number : request->process.pid;
     change->pid = lockfile_find_pid(content, syntax, expected);
@@ -135,14 +144,14 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
                          struct node_needs *needs)
 {
     struct change change;
-    if (!examine(requests, request, &change)) {
-        /* lockfiles_note_change() needs the script that runs mkdir(1). */
-        needs->ancestors |= request->op == NODE_OP_MKDIR && request->inode != NODE_ROOT_INODE &&
-                            local__ordinary_inode(requests, request->inode);
+    /* lockfiles_note_change() needs the script that runs mkdir(1). */
+    needs->ancestors |= request->op == NODE_OP_MKDIR && request->inode != NODE_ROOT_INODE &&
+                        local__ordinary_inode(requests, request->inode);
+    if (!examine(requests, request, &change))
         return;
-    }
     needs->lineage = needs->pid_namespace = true;
     needs->number = change.pid.number;
+    needs->lock_owner = change.lock_owner;
     needs->host_names = change.pid.host.len;
     /* The creator of a lockfile holds it even under a claim. */
     const bool completes = request->op == NODE_OP_WRITE && change.present.has_lockfile &&
@@ -156,23 +165,51 @@ static uint64_t writer_key(uint64_t file, const struct process *writer)
     return hash_number(file) ^ process_id_hash(process_id_of(writer));
 }
 
+static uint64_t maker_key(uint64_t parent, struct span name, uint32_t pid)
+{
+    return hash_number(hash_bytes(parent, name.data, name.len) + pid);
+}
+
 void lockfiles_note_change(struct requests *requests, const struct node_request *request)
 {
     if (writes_lone_number(request))
         recent_put(&requests->lockfiles->pid_writes,
                    writer_key(file_of(requests, request), &request->process));
-    for (size_t i = 0; request->op == NODE_OP_MKDIR && i < 2 && i < request->ancestors_count; i++)
+    const size_t makers = request->op == NODE_OP_MKDIR ? request->ancestors_count : 0;
+    for (size_t i = 0; i < makers && i < LIMIT_DIRECTORY_MAKERS; i++)
         recent_put(&requests->lockfiles->pid_writes,
-                   writer_key(file_of(requests, request), &request->ancestors[i]));
+                   maker_key(file_of(requests, request), request->name, request->ancestors[i].pid));
 }
 
-static bool has_made_directory(const struct requests *requests, uint64_t file,
-                               const struct process *process)
+/* Whether a process or one of its descendants has lately made a directory. */
+static bool has_made(const struct requests *requests, uint32_t pid, uint64_t directory)
 {
+    char buffer[LIMIT_NAME_BYTES];
     struct inode_view inode;
-    return lock_table_get_inode(requests->table, file, &inode) &&
-           lock_table_get_inode(requests->table, inode.parent, &inode) &&
-           recent_has(&requests->lockfiles->pid_writes, writer_key(inode.parent, process));
+    return lock_table_get_inode(requests->table, directory, &inode) &&
+           recent_has(&requests->lockfiles->pid_writes,
+                      maker_key(inode.parent,
+                                lock_table_name_of(requests->table, directory, buffer), pid));
+}
+
+/* Whether the lockfile's directory may be the real lock. That is so if the holder has made it. The
+ * holder's parent, unless that is init, counts too if it writes the PID, or if only the directory's
+ * name says what is locked. A wrong yes only makes the file stay, as on a disk. */
+static bool holder_has_made(const struct requests *requests, const struct node_request *request,
+                            const struct change *change)
+{
+    const struct lineage *lineage = request->lineage;
+    char buffer[LIMIT_NAME_BYTES];
+    struct span name;
+    destination_of(requests, request, &name);
+    if (request->op == NODE_OP_WRITE)
+        name = lock_table_name_of(requests->table, change->file, buffer);
+    size_t at = 0;
+    while (at < lineage->count && lineage->ancestors[at].process.pid != lineage->named.process.pid)
+        at++;
+    return has_made(requests, lineage->named.process.pid, change->directory) ||
+           ((at == lineage->count || lockfile_has_bare_name(name)) && lineage->named.parent != 1 &&
+            has_made(requests, lineage->named.parent, change->directory));
 }
 
 /* Whether the PID is that of the caller, of a script for which it acts as a subshell or as mv(1),
@@ -289,7 +326,9 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     verdict = (struct holder_verdict){.number = lineage->number,
                                       .processes = {process_id_of(named)},
                                       .comm = {named->comm, strlen(named->comm)}};
-    verdict.made_directory = is_own && has_made_directory(requests, change.file, named);
+    verdict.is_stoppable = requests->step->config.has_fencer && !lineage->is_spared &&
+                           lock_table_has_format(requests->table, FORMAT_LOCKFILES_STAY);
+    verdict.made_directory = holder_has_made(requests, request, &change);
     /* Under a claim, a PID file is only information, and must not keep the next holder out. */
     verdict.takes_lockfile =
         is_own && !lock_table_has_claim_of(requests->table, requests->step->config.id,

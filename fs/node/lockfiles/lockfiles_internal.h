@@ -76,8 +76,8 @@ struct lockfiles {
     struct recent_table given_up;
     /* Keys of lockfiles that a caller has just taken, and that have no fence yet. */
     struct recent_table just_taken;
-    /* Each key combines a process with a file into which it wrote a number, or a directory in which
-     * it made another. */
+    /* Each key combines a process with a file into which it wrote a number, or with a directory
+     * that it made. */
     struct recent_table pid_writes;
     struct holder_watches watches;
     uint64_t exits_due_ms; /* when the processes that the fencer has killed should have exited */

@@ -3,8 +3,8 @@
  * its daemon stops, and the leader expires it when it has been down for as long as the setting
  * `away`. Both only mark the member's record, and members.c then removes it like any other member.
  *
- * A member stays while it has lockfiles, because they would survive a restart of its daemon under
- * the same id (rule C21).
+ * A member does not ask to leave while it has lockfiles, because they would survive a restart of
+ * its daemon under the same id. Its expiry waits only for those that will expire (rule C21).
  */
 #include "session_internal.h"
 

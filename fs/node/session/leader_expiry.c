@@ -247,18 +247,20 @@ static uint64_t expire_lockfiles(struct session *session, struct tracked_session
         pass->wants_lockfiles = true;
     if (!*lifetime_ms)
         return now_ms;
+    if (*lifetime_ms == LOCKFILE_NEVER_EXPIRES)
+        return UINT64_MAX;
     /* One millisecond is added because the start time was rounded down. */
     const uint64_t due_ms = silent_ms + session__time_left_ms(session, tracked, *lifetime_ms) + 1;
     if (!session__has_counted_to(session, due_ms))
         return due_ms;
     /* Log how long the session has been silent. The lock table itself compares that time with each
-     * lockfile's lifetime, so an outdated scan does no harm. The time is kept below UINT32_MAX,
-     * which is the lifetime of a lockfile that is locked. */
+     * lockfile's lifetime, so an outdated scan does no harm. */
     const uint64_t over_ms = session__time_over_ms(session, tracked, now_ms - silent_ms - 1);
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = tracked->node,
                               .session.incarnation = tracked->incarnation,
-                              .session.silent_ms = (uint32_t)shorter(over_ms, UINT32_MAX - 1)};
+                              .session.silent_ms =
+                                  (uint32_t)shorter(over_ms, LOCKFILE_NEVER_EXPIRES - 1)};
     if (session__log(session, &command)) {
         note_expiry(session, tracked, EXPIRIES_AT_A_TIME);
         *lifetime_ms = 0;

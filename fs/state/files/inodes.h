@@ -91,6 +91,8 @@ bool lock_table_has_entry(const struct lock_table *table, uint64_t directory, ui
 uint64_t lock_table_id_of_ino(const struct lock_table *table, uint64_t ino);
 /* The inode that has this name in a directory; 0 if there is none. */
 uint64_t lock_table_look_up(const struct lock_table *table, uint64_t directory, struct span name);
+/* The first name of an inode, which is empty if it has none. `buffer` has LIMIT_NAME_BYTES. */
+struct span lock_table_name_of(const struct lock_table *table, uint64_t id, char *buffer);
 /* The id of a name in a directory; 0 if there is none. */
 uint64_t lock_table_name_id(const struct lock_table *table, uint64_t directory, struct span name);
 /* Whether the inode is a flock file. Once nobody locks it, it may be evicted when another file is
@@ -112,8 +114,11 @@ struct lockfile_view {
     int64_t stamp_ms;
     struct process process; /* the process whose PID is in the file, or else its creator */
     bool has_pid;
-    bool is_fenced; /* its holder is paused before the lockfile expires (rule C30) */
-    bool has_ended; /* the file contains a PID, and that process has exited */
+    bool is_fenced;   /* its holder is paused before the lockfile expires (rule C30) */
+    bool has_ended;   /* the file contains a PID, and that process has exited */
+    bool is_lost;     /* it was taken from its holder, but had to stay because it was locked */
+    bool stays;       /* it would not expire, because lockfs would not stop its holder */
+    bool is_stranded; /* it stays, and its node is down */
     size_t path_len;
     char path[LIMIT_PATH_BYTES]; /* relative to the top directory */
 };
@@ -149,12 +154,15 @@ bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
 /* Whether an inode appears to be used only for locking: it is an empty file that has one name and
  * has been locked at least once. In the root, it must also be a flock file. */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
+/* Whether a node has a lockfile that would expire, rather than stay, if the node were down. */
+bool lock_table_has_expiring_lockfile(const struct lock_table *table, uint64_t node);
+#define LOCKFILE_NEVER_EXPIRES UINT32_MAX
 /* An incremental scan that finds, for each session, how long after its last heartbeat the first of
  * its lockfiles expires. */
 struct lockfile_survey {
     uint32_t cursor;
     /* Indexed by the cursor value with which lock_table_walk_sessions() returns the session. 0 if
-     * the session has no lockfile. */
+     * the session has no lockfile, and LOCKFILE_NEVER_EXPIRES if none of them can expire now. */
     uint32_t lifetimes_ms[LIMIT_SESSIONS + 1];
 };
 /* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the scan for lockfiles is complete;

@@ -86,6 +86,11 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->has_pid = lock_table__has_pid(table, slot);
         ret_view->is_fenced = lock_table__is_fenced(table, slot);
         ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
+        ret_view->is_lost = is_lost_lockfile(table, slot);
+        const struct table_session *session = session_at(table, dentry->lockfile.session);
+        ret_view->stays = lock_table__stays(table, slot);
+        ret_view->is_stranded =
+            ret_view->stays && (session->state != TABLE_SESSION_LIVE || session->suspect);
         return true;
     }
     return false;

@@ -86,6 +86,14 @@ bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
     return !dentry_at(table, slot)->is_former && view_dentry(table, slot, ret_view);
 }
 
+struct span lock_table_name_of(const struct lock_table *table, uint64_t id, char *buffer)
+{
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    const struct dentry *dentry = dentry_at(table, inode->names.head);
+    chunks_read(&table->chunks, dentry->name, 0, buffer, dentry->name_len);
+    return (struct span){buffer, dentry->name_len};
+}
+
 bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, uint64_t after,
                             struct dentry_view *ret_view)
 {

@@ -132,7 +132,7 @@ void lock_table__take_lockfile(struct applying *applying, uint32_t slot)
     const bool is_in_lock =
         above->was_exclusive || (applying->command->file.holder.made_directory &&
                                  !lock_table__has_full_lockfile_name(table, slot));
-    if (dentry->lockfile.is_plain && (!may_recreate(applying, slot) || is_in_lock))
+    if (dentry->lockfile.is_plain && (!lock_table__may_recreate(applying, slot) || is_in_lock))
         dentry->keeps_name = true;
     lock_table__begin_lockfile(applying, slot, false);
 }

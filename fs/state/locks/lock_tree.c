@@ -113,5 +113,7 @@ uint64_t lock_table_find(const struct lock_table *table, uint64_t lock, struct s
 enum fence_mode lock_table_fence_of(const struct lock_table *table, uint64_t lock)
 {
     const uint32_t slot = lock_table__lock(table, lock);
-    return slot && !lock_at(table, slot)->is_unfenced ? table->settings.fence : FENCE_OFF;
+    if (!slot || lock_at(table, slot)->is_unfenced || table->settings.fence == FENCE_OFF)
+        return FENCE_OFF;
+    return lock_at(table, slot)->fences_all ? FENCE_ALL : table->settings.fence;
 }

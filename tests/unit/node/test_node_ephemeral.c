@@ -142,9 +142,10 @@ static void test_node_down(void)
     nodes_close(nodes);
 }
 
-static void test_lockfile(void)
+static void test_lockfile(bool can_expire)
 {
     struct nodes *nodes = begin();
+    nodes_set(nodes, A, ".lockfs", "settings", can_expire ? "fence off" : "fence on");
     nodes_set(nodes, A, "l", ".release", "never");
     nodes_run(nodes, NODES_ELECTION_MS);
     const uint32_t slot = nodes_ask_create(nodes, N, nodes_lock(nodes, N, "l"), "j.lock", true, 7);
@@ -152,6 +153,16 @@ static void test_lockfile(void)
               "an ephemeral member makes a lockfile");
     tap_ok(stop(nodes, NODE_EVENT_DRAIN), "the daemon with a lockfile stops");
     nodes_crash(nodes, N, false);
+    if (!can_expire) {
+        tap_ok(leaves_within(nodes, N, NODES_TTL_MS + SLACK_MS),
+               "a lockfile that stays does not delay the expiry of its member");
+        nodes_run(nodes, LOCKFILE_MS);
+        tap_ok(!lock_table_held_by(table_of(nodes), N).lockfiles &&
+                   nodes_lookup(nodes, A, nodes_lock(nodes, A, "l"), "j.lock") == -ENOENT,
+               "the expiry of the member frees that lockfile");
+        nodes_close(nodes);
+        return;
+    }
     nodes_run(nodes, 2 * AWAY_MS);
     nodes_start(nodes, N);
     nodes_run(nodes, 2 * LOCKFILE_MS);
@@ -339,7 +350,8 @@ int main(void)
 {
     test_stop();
     test_node_down();
-    test_lockfile();
+    test_lockfile(true);
+    test_lockfile(false);
     test_churn();
     test_reverted_memory(false);
     test_reverted_memory(true);

@@ -50,10 +50,13 @@ static void test_settings(void)
     struct nodes *nodes = begin();
     tap_equal(nodes_set(nodes, B, ".lockfs", "settings", "fence yes"), -EINVAL,
               "an unknown mode is refused");
-    nodes_set(nodes, B, ".lockfs", "settings", "fence on\n");
-    tap_ok(shows(nodes, C, "l", ".fence", "on\n"), "a lock follows the cluster");
     tap_equal(nodes_set(nodes, B, "l", ".fence", "all"), -EINVAL,
-              "a lock cannot go beyond the cluster");
+              "a lock cannot have fencing in a cluster that has none");
+    nodes_set(nodes, B, ".lockfs", "settings", "fence on\n");
+    nodes_set(nodes, B, "l", ".fence", "all");
+    tap_ok(shows(nodes, C, "l", ".fence", "all\n"), "a single lock can have the mode all");
+    nodes_set(nodes, B, "l", ".fence", "on");
+    tap_ok(shows(nodes, C, "l", ".fence", "on\n"), "a lock follows the cluster");
     submit(nodes, (struct command){
                       .type = COMMAND_SET_FENCE, .lock = id_of_l(nodes), .caller = {4711, 4711}});
     tap_ok(shows(nodes, C, "l", ".fence", "on\n"), "another user cannot exempt a lock");

@@ -5,6 +5,7 @@
 #include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
 #include "fs/state/files/lockfile_holders.h"
+#include "fs/wire/format.h"
 #include "interleavings.h"
 
 enum {
@@ -806,6 +807,34 @@ static void test_drain(bool is_found)
            "a drain frees a lockfile only if its holder has ended");
 }
 
+/* Restarts N first, so that the format changes while its daemon runs. */
+static void restart_with_format(uint32_t format)
+{
+    for (uint32_t at = N; at >= A; at--) {
+        nodes_crash(nodes, at, false);
+        nodes_at(nodes, at)->format = format;
+        nodes_start(nodes, at);
+        settle();
+    }
+    nodes_lead(nodes, A);
+    settle();
+    directory = nodes_lock(nodes, N, "l");
+}
+
+/* The older format does not tell a holder that can be stopped from one that cannot, or must not.
+ * Once the cluster has the new format, such a lockfile stays, so its fence must go. */
+static void test_upgrade(void)
+{
+    begin("fence on");
+    restart_with_format(FORMAT_LOCKFILES_STAY - 1);
+    make("7\n");
+    tap_ok(fence()->id, "in the older format, every holder with a PID has a fence");
+    restart_with_format(FORMAT_LOCKFILES_STAY);
+    tap_ok(!fence()->id, "the new format takes the fence from an earlier holder");
+    cut_for(2 * LIFETIME_MS);
+    tap_ok(exists(), "a lockfile from the older format stays in a cut");
+}
+
 static void test_other_cluster(void)
 {
     begin_with_pid();
@@ -927,6 +956,7 @@ int main(void)
     test_break_of_silent(true);
     test_drain(false);
     test_drain(true);
+    test_upgrade();
     test_quit();
     test_other_cluster();
     test_killed_tree("", false);

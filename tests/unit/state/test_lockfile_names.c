@@ -133,16 +133,19 @@ static void test_expiry(enum fence_mode fence)
 
     /* Only the settings at the time of creation count. */
     set_patterns("");
-    set_fence(fence == FENCE_ALL ? FENCE_OFF : FENCE_ALL);
+    if (fence != FENCE_OFF)
+        set_fence(fence == FENCE_ALL ? FENCE_ON : FENCE_ALL);
     for (int batch = 0; batch < 16; batch++)
         root_expire(1, LIFETIME_MS);
     for (size_t i = 0; i < sizeof without_pid / sizeof *without_pid; i++)
         tap_equal(!root_find(without_pid[i]), fence == FENCE_ALL,
                   "%s expires only if its holder is fenced", without_pid[i]);
     for (size_t i = 0; i < sizeof expiring / sizeof *expiring; i++)
-        tap_ok(!root_find(expiring[i]), "%s goes with its node", expiring[i]);
+        tap_equal(root_find(expiring[i]) != 0, fence == FENCE_ON && strstr(expiring[i], "built-in"),
+                  "%s goes with its node, unless fencing would not stop its holder", expiring[i]);
     tap_ok(root_find("L-data"), "a matching file with data stays");
-    tap_equal(root.fixture->table->lockfiles_count, 0, "no lockfile keeps the dead node's session");
+    tap_ok(!lock_table_has_expiring_lockfile(root.fixture->table, 1),
+           "no lockfile is left that would still expire");
 }
 
 static void test_late_pid(void)
@@ -186,9 +189,9 @@ static void test_backup(enum fence_mode fence)
     root_create("L-empty");
     root_mkdir("files/L-directory");
     tap_ok(root_restore_backup() && has_patterns("L-* 100%"), "a backup has the patterns");
-    tap_ok(!root_find("L-pid") && !root_find("L-empty") == (fence == FENCE_ALL) &&
-               !root_find("files/L-directory") == (fence == FENCE_ALL),
-           "a backup leaves out just the files that would expire");
+    tap_ok(!root_find("L-pid") && !root_find("L-empty") == (fence != FENCE_OFF) &&
+               !root_find("files/L-directory") == (fence != FENCE_OFF),
+           "a backup leaves out the files that are lockfiles until their node is gone");
 }
 
 int main(void)

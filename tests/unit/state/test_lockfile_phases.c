@@ -227,7 +227,8 @@ static const struct row {
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_HELD, HOLDS, exits),
     ROW("a.lock", LOCKFILE_HELD, GONE, HOLDS, is_killed),
     ROW("a.lock", LOCKFILE_HELD, GONE, HOLDS, expires),
-    ROW("a.run", LOCKFILE_HELD, LOCKFILE_AWAITS_PID, sets_pattern, creates, expires),
+    ROW("a.lock", LOCKFILE_HELD, LOCKFILE_HELD, creates, expires),
+    ROW("a.run", LOCKFILE_HELD, LOCKFILE_AWAITS_PID, fencing_off, sets_pattern, creates, expires),
 
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_AWAITS_PID, creates, locks),
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_AWAITS_PID, opens, writes_pid, locks),
@@ -239,7 +240,7 @@ static const struct row {
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_ORDINARY, fencing_off, HOLDS, locks, lock_broken),
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_LOST, IS_LOST),
     ROW("a.lock", LOCKFILE_HELD, LOCKFILE_LOST, HOLDS, other_locks, is_killed),
-    ROW("a.lock", LOCKFILE_HELD, LOCKFILE_ORDINARY, creates, other_locks, expires),
+    ROW("a.lock", LOCKFILE_HELD, LOCKFILE_ORDINARY, fencing_off, creates, other_locks, expires),
 
     ROW("a.lock", LOCKFILE_OFFERED, LOCKFILE_HELD, OFFERS, other_unlocks),
     ROW("a.lock", LOCKFILE_OFFERED, LOCKFILE_HELD, OFFERS, new_pid),
@@ -339,6 +340,7 @@ static void draw_caller(void)
     root.now_ms += (int64_t)random_below(2000);
     root.holder.number = random_below(2) ? root.pid : 0;
     root.holder.takes_lockfile = random_below(2);
+    root.is_spared = !random_below(4);
     root.holder.made_directory = !random_below(4);
     if (!random_below(16))
         root.holder.processes[0].pid = 0;
@@ -432,7 +434,8 @@ static void run(uint64_t seed)
     for (uint64_t id = ROOT_NODES; id; id--)
         root_submit((struct command){.type = COMMAND_MEMBER, .member = {id, .identity = 10 + id}});
     if (!random_below(4))
-        root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+        root_submit((struct command){.type = COMMAND_FORMAT,
+                                     .cluster.format = FORMAT_OLDEST + random_below(2)});
     root.skips_snapshots = seed % 16;
     for (int i = 0; i < STEPS; i++)
         step();

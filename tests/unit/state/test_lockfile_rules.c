@@ -81,7 +81,8 @@ static void test_probe(uint64_t node, enum claim_kind kind, const char *text)
                (!*text || fate_of(key) == FATE_HOLDS),
            "a lockfile and its fence are unchanged after that lock");
     root_expire(1, LIFETIME_MS);
-    tap_ok(!root_find("files/a.lock"), "a lockfile that was probed goes with its node");
+    tap_ok(!root_find("files/a.lock") == (*text != 0),
+           "a lockfile that was probed goes with its node, provided that it has a PID");
 }
 
 /* Node 2 has the lockfile of node 1 locked when that is due to expire. */

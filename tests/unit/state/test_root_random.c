@@ -216,7 +216,7 @@ static void draw_verdict(void)
     root.holder.processes[1].pid = (uint32_t)random_below(2);
     root.holder.number = random_below(3) ? 42 : 43 * (uint32_t)random_below(2);
     root.holder.takes_lockfile = random_below(4);
-    root.holder.is_for_script = random_below(2);
+    root.is_spared = !random_below(4);
     root.holder.made_directory = random_below(2);
 }
 

@@ -247,7 +247,7 @@ static struct lineage lineage_of(enum node_op op, pid_t caller, pid_t number)
 
     guarded_reads = 0;
     proc_set_runner(count_read);
-    if (!process_lineage(&request, (uint32_t)number, &lineage))
+    if (!process_lineage(&request, &(struct node_needs){.number = (uint32_t)number}, &lineage))
         abort();
     proc_set_runner(NULL);
     return lineage;
@@ -257,7 +257,6 @@ static void test_lineage(void)
 {
     pid_t pids[2] = {0, 0};
 
-    signal(SIGQUIT, SIG_DFL); /* a subshell that ignores it costs further reads */
     struct child child = child_start(body_grandchild);
     tap_ok(child_hear(&child, pids, sizeof pids), "two nested subshells run");
     struct lineage lineage = lineage_of(NODE_OP_CREATE, getpid(), 0);
@@ -267,8 +266,10 @@ static void test_lineage(void)
     tap_ok(lineage.count == 3 && guarded_reads == 3,
            "subshells are followed only up to their script");
     lineage = lineage_of(NODE_OP_WRITE, pids[1], pids[1]);
-    tap_ok(lineage.named.process.pid == (uint32_t)pids[1] && guarded_reads == 0,
-           "a process that writes its own PID costs no read of /proc");
+    tap_ok(lineage.named.process.pid == (uint32_t)pids[1] && guarded_reads == 0 &&
+               !lineage.is_spared,
+           "a process that writes its own PID is judged without a read that may block");
+    tap_ok(lineage_of(NODE_OP_WRITE, pids[1], 1).is_spared, "process 1 would be spared");
     lineage = lineage_of(NODE_OP_WRITE, pids[1], getpid());
     tap_ok(lineage.count == 3 && lineage.named.process.pid == (uint32_t)getpid(),
            "the ancestors end with the script whose PID is written");
