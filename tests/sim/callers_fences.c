@@ -84,6 +84,7 @@ static void send(struct server *server, struct worker *worker, struct node_reque
     const struct relative self = {.process = worker->process, .parent = 1};
     struct lineage lineage = {
         .ancestors = {self}, .count = 1, .number = needs.number, .may_signal = true};
+    lineage.is_spared = worker->reach == REACH_HIDDEN;
     if (needs.number == worker->process.pid)
         lineage.named = self;
     request.lineage = needs.lineage ? &lineage : NULL;
@@ -274,7 +275,8 @@ static void begin(struct server *server, struct worker *worker)
         worker->manner = WORKS_BY_EXCL;
     if (worker->file >= FIRST_LOCKFILE) {
         worker->manner = WORKS_BY_LOCKFILE;
-        worker->reach = reach == REACH_UNTRACEABLE ? REACH_UNTRACEABLE : REACH_TRACEABLE;
+        if (reach >= 9)
+            worker->reach = reach == 9 ? REACH_HIDDEN : REACH_EXEMPT;
     }
     if (callers_draw(server, 16) == 0)
         worker->manner = WORKS_AS_BREAKER;
@@ -376,6 +378,9 @@ static void hold(struct server *server, struct worker *worker)
 
 static void go_on(struct server *server, struct worker *worker, bool is_over)
 {
+    if (worker->manner == WORKS_BY_LOCKFILE && worker->step != WORKER_LOCKS &&
+        kernel_has_locked(server, NODE_ROOT_INODE))
+        return;
     if (is_over && worker->step == WORKER_HOLDS)
         give_back(server, worker);
     else if (is_over && (worker->step != WORKER_LOCKS || worker->manner != WORKS_BY_LOCKFILE))
@@ -462,7 +467,8 @@ static void opened(struct server *server, struct worker *worker, const struct no
     if (reply->type == NODE_REPLY_CREATED)
         worker->inode = reply->inode;
     worker->handles[worker->step == WORKER_HOLDS] = reply->handle;
-    if (worker->manner == WORKS_BY_EXCL)
+    if (worker->manner == WORKS_BY_EXCL ||
+        (worker->manner == WORKS_BY_LOCKFILE && worker->reach == REACH_EXEMPT))
         granted(server, worker);
     else if (worker->step == WORKER_OPENS)
         begin_step(server, worker, WORKER_LOCKS);

@@ -244,6 +244,16 @@ static void begin(struct server *server, unsigned place)
     send_by_name(server, script_at(server, place), request);
 }
 
+/* Whether a file begins with the PID of the script's shell. Renaming it would take a lockfile,
+ * which is the subject of the profile `pid-files`. */
+static bool has_own_pid(const struct lock_table *table, const struct script *script, uint64_t id)
+{
+    char text[HOLDERS_TEXT_BYTES + 1] = "";
+
+    lock_table_read_inode(table, id, 0, text, HOLDERS_TEXT_BYTES);
+    return strtoul(text, NULL, 10) == pid_of(script, SCRIPT_SHELL);
+}
+
 enum change { CHANGE_TOUCH, CHANGE_WRITE, CHANGE_RENAME, CHANGE_REMOVE };
 
 /* Modifies whichever file now has the name of the script's lockfile or, if that is a directory, the
@@ -271,7 +281,7 @@ static void change(struct server *server, struct script *script, enum change how
         request.open.write = true;
         request.open.truncate = callers_draw(server, 2) == 0;
         send(server, script, request);
-    } else if (how == CHANGE_RENAME) {
+    } else if (how == CHANGE_RENAME && !has_own_pid(table, script, found.id)) {
         request.op = NODE_OP_RENAME;
         request.rename.inode = directory_of(server, script);
         request.rename.name = holders_name((script->name + 2) % HOLDERS_NAMES);

@@ -26,6 +26,7 @@ const struct pid_name pid_names[PID_NAMES] = {
     {.text = "lock", .custom = BY_LOCKED_PID},
     {.text = "app.lock", .custom = BY_LOCKED_PID, .is_in_files = true},
     {.text = "daemon.pid", .custom = BY_FLOCK},
+    {.text = "PID", .custom = BY_DIRECTORY, .is_in_files = true},
 };
 
 static const struct pid_recipe recipes[] = {
@@ -59,6 +60,9 @@ static const struct pid_recipe recipes[] = {
     {BY_FLOCK, 2, TEXT_PID, {DO_TRUNCATE, DO_WRITE, DO_LOCK}},
     {BY_FLOCK, 1, TEXT_PID, {DO_CREATE, DO_LOCK, DO_WRITE}},
     {BY_FLOCK, 1, TEXT_PID, {DO_CREATE, DO_WRITE, DO_LOCK}},
+    /* These first clear away what an earlier script has left. */
+    {BY_DIRECTORY, 1, TEXT_PID, {DO_REMOVE, DO_RMDIR, DO_MKDIR, DO_TRUNCATE, DO_WRITE}},
+    {BY_DIRECTORY, 1, TEXT_PID, {DO_REMOVE, DO_RMDIR, DO_MKDIR, DO_CREATE, DO_WRITE}},
 };
 
 static size_t add_script(struct pid_world *world, struct pid_script script)
@@ -237,6 +241,11 @@ static void take_step(struct server *server, struct worker *worker, enum pid_ste
     if (pid_names[script->name].needs_pattern && (step == DO_CREATE || step == DO_RENAME))
         script->missed_pattern = !*lock_table_lockfile_patterns(node_table(node_of(server)));
     switch (step) {
+    case DO_RMDIR:
+    case DO_MKDIR:
+        request =
+            by_name(server, worker, step == DO_RMDIR ? NODE_OP_RMDIR : NODE_OP_MKDIR, other.span);
+        break;
     case DO_REMOVE:
         request = by_name(server, worker, NODE_OP_UNLINK, name);
         break;
@@ -268,6 +277,16 @@ static void take_step(struct server *server, struct worker *worker, enum pid_ste
     default:
         request = open_request(server, worker, step, name);
         break;
+    }
+    if (pid_names[script->name].custom == BY_DIRECTORY && request.name.data == name.data) {
+        const struct lock_table *table = node_table(node_of(server));
+        const uint64_t directory = lock_table_look_up(table, files_top(table), other.span);
+        if (directory == 0) {
+            script->done += step == DO_REMOVE;
+            worker->state = step == DO_REMOVE ? worker->state : WORKER_ENDED;
+            return;
+        }
+        request.inode = directory | TREE_ORDINARY;
     }
     send(server, worker, request);
 }
@@ -359,6 +378,8 @@ static void begin(struct server *server, struct worker *worker)
     script.pid = next_pid(server, script.name);
     script.has_container = script.recipe->text == TEXT_PID_1 || callers_draw(server, 4) == 0;
     script.has_helper = !pid_script_does(&script, DO_LOCK) && callers_draw(server, 3) == 0;
+    if (pid_names[script.name].custom == BY_DIRECTORY && script.began_upgraded)
+        script.spared_as = "has locked with a directory that would stay";
     make_text(server, &script);
     const size_t number = add_script(pid_world_of(server->sim), script);
     *worker = (struct worker){
@@ -397,6 +418,10 @@ static void begin_work(struct server *server, struct worker *worker)
         0)
         outlast_lockfiles(server, worker);
     world_of(sim)->served |= sim->recovering;
+    if (pid_names[script->name].custom == BY_DIRECTORY) {
+        sim->stats->pid_files_in_directory++;
+        return;
+    }
     /* A kill that was ordered while the file was still a PID file may come a moment later. */
     if (script->promise == PROMISED_ORDINARY && !(script->was_holder && worker->may_be_killed))
         script->spared_as = "has written an ordinary file";
@@ -412,6 +437,11 @@ static void begin_work(struct server *server, struct worker *worker)
         close_file(server, worker, OWN_HANDLE);
 }
 
+static bool is_directory_locked(struct server *server, const struct worker *worker)
+{
+    return kernel_has_locked(server, by_name(server, worker, NODE_OP_CREATE, span_from("")).inode);
+}
+
 static void go_on(struct server *server, struct worker *worker)
 {
     const struct pid_script *script = script_of(server, worker);
@@ -419,7 +449,7 @@ static void go_on(struct server *server, struct worker *worker)
 
     if (step == DO_WORK)
         begin_work(server, worker);
-    else
+    else if (worker->handles[OWN_HANDLE] != 0 || !is_directory_locked(server, worker))
         take_step(server, worker, step);
 }
 
@@ -435,6 +465,17 @@ static void finish(struct server *server, struct worker *worker)
     }
 }
 
+/* Now and then, finds a file whose writer has exited on this server, and sets `worker->file`. */
+static bool has_stale_file(struct server *server, struct worker *worker)
+{
+    const struct pid_world *world = pid_world_of(server->sim);
+
+    worker->file = (unsigned)callers_draw(server, PID_NAMES);
+    return world->files[worker->file].has_ended &&
+           world->scripts[world->files[worker->file].writer].node == server->id &&
+           callers_draw(server, 16) == 0;
+}
+
 void pid_script_act(struct server *server, struct worker *worker)
 {
     const struct sim *sim = server->sim;
@@ -445,6 +486,8 @@ void pid_script_act(struct server *server, struct worker *worker)
             program_find_top(server, finder);
         return;
     }
+    if (worker->state == WORKER_NONE && has_stale_file(server, worker))
+        outlast_lockfiles(server, worker);
     if (worker->state == WORKER_NONE && !sim->callers.stopped)
         begin(server, worker);
     if (worker->slot != 0) {
@@ -453,7 +496,8 @@ void pid_script_act(struct server *server, struct worker *worker)
     } else if (worker->state == WORKER_RUNS && worker->step == WORKER_OPENS) {
         go_on(server, worker);
     } else if (worker->state == WORKER_RUNS) {
-        if (sim->callers.stopped || sim->now_us > worker->until_us)
+        if ((sim->callers.stopped || sim->now_us > worker->until_us) &&
+            !is_directory_locked(server, worker))
             finish(server, worker);
     } else if (worker->state == WORKER_ENDED) {
         trace_say(server->sim, server, "script %llu on name %llu exits", worker->script,
@@ -469,8 +513,11 @@ static void retry_or_give_up(struct server *server, struct worker *worker, enum 
                              int error)
 {
     const bool puts_pid = step == DO_WRITE || step == DO_APPEND || step == DO_RENAME;
+    /* Every second script tries again for as long as it gets no definite answer. */
+    const bool insists = worker->script % 2 && (error == -ETIMEDOUT || error == -EINTR);
 
-    if (puts_pid && error != -EBUSY && callers_draw(server, 3) == 0 && !server->sim->recovering) {
+    if (puts_pid && error != -EBUSY && (insists || callers_draw(server, 3) == 0) &&
+        !server->sim->recovering) {
         if (step == DO_RENAME) {
             close_file(server, worker, OWN_HANDLE);
             script_of(server, worker)->done = 0;
@@ -494,7 +541,7 @@ void pid_script_reply(struct server *server, struct worker *worker, const struct
     worker->slot = 0;
     if (worker->step != WORKER_OPENS)
         return;
-    if (error != 0 && step != DO_REMOVE) {
+    if (error != 0 && step != DO_REMOVE && step != DO_RMDIR) {
         script->is_in_doubt |= error == -ETIMEDOUT || error == -EINTR;
         retry_or_give_up(server, worker, step, error);
         return;

@@ -356,6 +356,27 @@ void callers_root_reply(struct server *server, unsigned at, enum node_op op,
 
 /* Removes one name from a directory. The choice is random, because this node is not allowed to
  * remove some of them. */
+/* Breaks a lockfile that stays although its machine will never return, as an operator would. */
+static bool break_if_stranded(struct server *server, const struct dentry_view *name)
+{
+    const struct lock_table *table = node_table(node_of(server));
+    struct lockfile_view lockfile;
+    struct inode_view inode;
+
+    if (name->id == 0 || !lock_table_next_lockfile(table, 0, name->id - 1, &lockfile) ||
+        lockfile.id != name->id || !lockfile.is_stranded ||
+        !lock_table_get_inode(table, name->inode, &inode))
+        return false;
+    const struct server *owner = server_by_id(server->sim, lockfile.node);
+    const struct command command = {
+        .type = COMMAND_FILE_BREAK, .lock = inode.lock, .inode = inode.id};
+    if (owner != NULL && !owner->held_down)
+        return false;
+    node_kind_step(server, &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND,
+                                                .member_command = &command});
+    return true;
+}
+
 static void clean(struct server *server, struct program *cleaner, uint64_t directory,
                   uint64_t inode)
 {
@@ -367,7 +388,8 @@ static void clean(struct server *server, struct program *cleaner, uint64_t direc
     while (lock_table_next_dentry(table, directory, dentry.id, &dentry))
         if (!oracle_is_abandoned(server->sim, dentry.inode) && callers_draw(server, ++count) == 0)
             chosen = dentry;
-    if (count != 0 && !remove_within(server, cleaner, PROGRAM_ENDS, chosen.inode))
+    if (count != 0 && !break_if_stranded(server, &chosen) &&
+        !remove_within(server, cleaner, PROGRAM_ENDS, chosen.inode))
         program_send(server, cleaner, PROGRAM_ENDS,
                      (struct node_request){.op = chosen.type == FILE_DIRECTORY ? NODE_OP_RMDIR
                                                                                : NODE_OP_UNLINK,

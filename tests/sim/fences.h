@@ -32,7 +32,8 @@ enum worker_manner {
 };
 
 /* Whether the fencer can find and pause a worker. It cannot stop hidden or exempt workers, so those
- * work only for as long as the node has promised that their lease lasts. */
+ * work only for as long as the node has promised that their lease lasts. With a lockfile, a hidden
+ * worker stands for a spared process, and an exempt one writes no PID. Both work without limit. */
 enum worker_reach {
     REACH_TRACEABLE,
     REACH_UNTRACEABLE,
@@ -71,6 +72,7 @@ struct worker {
     bool is_unsure;                      /* a request has failed, but may still take effect */
     bool is_ahead;                       /* its last request was answered before being committed */
     bool has_lost;                       /* a claim that the worker relies on has ended */
+    bool is_broken;     /* an operator has taken its lockfile, although it cannot be stopped */
     bool may_be_killed; /* there is a legitimate reason to kill it, such as an expiry */
     uint64_t until_us;  /* when the worker leaves its current step */
     uint64_t promised_us;

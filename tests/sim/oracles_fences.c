@@ -5,6 +5,7 @@
  * - Two workers never work under one lock, and none works beyond its lease or under an expired
  *   lock. A worker that the fencer cannot stop works only within a lease that the node has
  *   promised, so this also shows that such promises survive a break, a stop and a restart.
+ * - lockfs takes a lockfile only from a worker that it has stopped, unless an operator breaks it.
  * - A worker that relies on a claim has a fence, provided that the fencer can find it.
  * - A worker that holds nothing has no fence, and none gets a grace period without being paused.
  * - No worker is killed without a cause. An outage of all servers is not a cause, however long it
@@ -33,7 +34,8 @@ static __attribute__((noreturn)) void fail(struct server *server, const struct w
 bool oracle_is_working(const struct sim *sim, const struct worker *worker)
 {
     return worker->state == WORKER_RUNS &&
-           (worker->reach < REACH_HIDDEN || sim->now_us < worker->promised_us);
+           (worker->reach < REACH_HIDDEN || sim->now_us < worker->promised_us ||
+            (worker->manner == WORKS_BY_LOCKFILE && !worker->is_broken));
 }
 
 static bool are_in_conflict(const struct worker *a, const struct worker *b)
@@ -127,6 +129,18 @@ static bool relies_on_all(const struct worker *worker)
     return worker->modes[0] != 0 && worker->modes[1] != 0 && worker->modes[2] != 0;
 }
 
+static void check_removal(struct server *server, const struct effect *effect)
+{
+    for (unsigned i = 0; i < WORKERS; i++) {
+        struct worker *worker = &fencer_of(server)->workers[i];
+        if (worker->manner != WORKS_BY_LOCKFILE || worker->process.pid != effect->process.pid)
+            continue;
+        worker->is_broken |= effect->cause == CAUSE_FORCED && worker->reach >= REACH_HIDDEN;
+        if (worker_relies(worker) && oracle_is_working(server->sim, worker))
+            fail(server, worker, "loses its lockfile, although it has not been stopped");
+    }
+}
+
 void oracle_fences_effect(struct sim *sim, const struct effect *effect)
 {
     struct server *server = server_by_id(sim, effect->node);
@@ -135,6 +149,8 @@ void oracle_fences_effect(struct sim *sim, const struct effect *effect)
         return;
     trace_say(sim, server, "the ledger has effect %04llu for claim %llu of handle %llx",
               100 * effect->type + effect->cause, effect->token, effect->handle);
+    if (effect->type == EFFECT_LOCKFILE_REMOVED)
+        check_removal(server, effect);
     if (effect->type == EFFECT_REVOKED ||
         (effect->type == EFFECT_ENDED && effect->cause == CAUSE_EXPIRED &&
          !sim->plan.has_only_outages))

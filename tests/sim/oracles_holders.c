@@ -328,7 +328,8 @@ void oracle_holders_entry(struct sim *sim, const struct lock_table *table,
         check_refused_unlink(&applied);
     for (unsigned i = 0; i < HOLDERS_NAMES; i++)
         follow_name(&applied, i);
-    if (contents != world->contents && !is_change_by_program(command))
+    if (contents != world->contents && !is_change_by_program(command) &&
+        command->type != COMMAND_FILE_BREAK)
         sim_fail(sim, SIM_SAFETY,
                  "command %d destroys bytes without a PID, or keeps a lockfile with one",
                  (int)command->type);

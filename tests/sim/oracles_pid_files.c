@@ -7,7 +7,10 @@
  * - The PID file of a machine that has died is gone by the end of the run.
  * - lockfs never removes or protects an ordinary file, and never pauses or kills its writer. In
  *   format 15, every file that was not created exclusively is ordinary.
- * - A pattern applies to the files that get their name while it is set. Without a PID they stay.
+ * - A pattern applies to the files that get their name while it is set.
+ * - Unless its machine has rebooted, a file does not expire if it has no PID, or if the exit of its
+ *   writer was reported. A script that has locked with mkdir is never paused or killed.
+ *   The holder of any other file with its PID has a fence, so that the file can expire.
  * - lockfs never pauses or kills a script for a PID that the script has failed to write. After a
  *   timeout or an interrupt, this holds only until the daemon ends.
  */
@@ -17,6 +20,7 @@
 #include <string.h>
 
 #include "fs/node/local_state/tree.h"
+#include "fs/state/files/lockfile_holders.h"
 #include "fs/wire/format.h"
 #include "pid_files.h"
 #include "server_node.h"
@@ -96,8 +100,9 @@ static enum pid_promise promise_for(const struct applied *applied, const struct 
     const enum pid_promise by_new_rule =
         script->began_upgraded ? PROMISED_LOCKFILE : PROMISED_NOTHING;
 
+    /* A holder that renames a file onto its lockfile keeps that, even if the pattern is gone. */
     if (pid_names[script->name].needs_pattern && !origin_of(applied, file->inode)->has_matched)
-        return PROMISED_ORDINARY;
+        return script->was_holder ? PROMISED_NOTHING : PROMISED_ORDINARY;
     if (script->missed_pattern)
         return PROMISED_NOTHING;
     if (file->creator == script->node && pid_script_does(script, DO_CREATE) &&
@@ -112,6 +117,20 @@ static enum pid_promise promise_for(const struct applied *applied, const struct 
     return may_have_been_locked(applied, file->inode) ? PROMISED_NOTHING : by_new_rule;
 }
 
+/* A lockfile whose holder has no fence would not pass on if its machine never came back. */
+static void check_can_expire(const struct applied *applied, const struct pid_file *file)
+{
+    const struct pid_script *script = &applied->world->scripts[applied->script];
+    struct holder_view holder;
+
+    if (script->began_upgraded && pid_names[script->name].custom != BY_DIRECTORY &&
+        lock_table_get_holder_of(applied->table, file->inode, &holder) && holder.has_lockfile &&
+        holder.number == script->pid && holder.fence_key == 0)
+        sim_fail(applied->sim, SIM_LIVENESS,
+                 "name %u would stay, although script %zu can be stopped", script->name,
+                 applied->script);
+}
+
 static void note_written(const struct applied *applied, struct pid_file *file)
 {
     struct pid_script *script = &applied->world->scripts[applied->script];
@@ -121,6 +140,7 @@ static void note_written(const struct applied *applied, struct pid_file *file)
     script->was_holder |= file->promise != PROMISED_ORDINARY;
     stats->pid_files_in_old_format += !is_upgraded(applied);
     if (file->promise == PROMISED_LOCKFILE) {
+        check_can_expire(applied, file);
         stats->pid_files_renamed += pid_script_does(script, DO_RENAME);
         stats->pid_files_labelled += script->recipe->text != TEXT_PID;
         stats->pid_files_by_pattern += pid_names[script->name].needs_pattern;
@@ -165,6 +185,30 @@ static void note_lock(const struct applied *applied, int error)
             error == 0 && !file->was_exclusive ? PROMISED_ORDINARY : PROMISED_NOTHING;
 }
 
+/* Whether an expiry concerns the session that its node still has, rather than one from before a
+ * reboot or a removal. */
+static bool is_of_present_boot(const struct applied *applied)
+{
+    struct session_view session;
+
+    return lock_table_get_session(applied->table, applied->command->session.node, &session) &&
+           session.incarnation == applied->command->session.incarnation;
+}
+
+static void follow_holder(const struct applied *applied, struct pid_file *file, bool counts)
+{
+    const struct command *command = applied->command;
+    struct holder_view holder;
+
+    if (counts && command->type == COMMAND_HOLDER_ENDED && command->holder_end.id == file->record)
+        file->has_ended |= command->holder_end.how == ENDING_EXITED;
+    if (lock_table_get_holder_of(applied->table, file->inode, &holder) &&
+        holder.id != file->record) {
+        file->record = holder.id;
+        file->has_ended = false;
+    }
+}
+
 static void check_change(const struct applied *applied, unsigned name)
 {
     const struct pid_file *file = &applied->world->files[name];
@@ -183,8 +227,10 @@ static void check_change(const struct applied *applied, unsigned name)
     if (file->promise == PROMISED_ORDINARY)
         sim_fail(applied->sim, SIM_SAFETY, "lockfs removes name %u, an ordinary file of script %zu",
                  name, file->writer);
-    if (pid_names[name].needs_pattern && (file->writer == 0 || strncmp(file->text, "rows", 4) == 0))
-        sim_fail(applied->sim, SIM_SAFETY, "lockfs removes name %u, which has no PID", name);
+    if (type == COMMAND_EXPIRE_LOCKFILES && is_upgraded(applied) && is_of_present_boot(applied) &&
+        (file->writer == 0 || strncmp(file->text, "rows", 4) == 0 || file->has_ended))
+        sim_fail(applied->sim, SIM_SAFETY, "name %u expires, although lockfs has stopped nobody",
+                 name);
     applied->sim->stats->pid_files_expired +=
         type == COMMAND_EXPIRE_LOCKFILES && file->creator == 0;
 }
@@ -234,7 +280,7 @@ static void check_refusal(const struct applied *applied)
     if (applied->command->file.holder.takes_lockfile && file->writer != 0 &&
         strlen(file->text) > strlen(writer->text))
         return;
-    if (file->promise == PROMISED_ORDINARY)
+    if (file->promise == PROMISED_ORDINARY && pid_names[name].custom != BY_DIRECTORY)
         sim_fail(applied->sim, SIM_LIVENESS,
                  "lockfs protects name %u, an ordinary file of script %zu", name, file->writer);
 }
@@ -265,8 +311,10 @@ void oracle_pid_files_entry(struct sim *sim, const struct lock_table *table,
         applied.world->has_pattern = command->cluster.lockfiles.len != 0;
     if (command->type == COMMAND_EXPIRE_LOCKFILES)
         note_expiry(&applied);
-    for (unsigned name = 0; name < PID_NAMES; name++)
+    for (unsigned name = 0; name < PID_NAMES; name++) {
         follow_name(&applied, name, has_written);
+        follow_holder(&applied, &applied.world->files[name], counts);
+    }
     if (!counts || applied.script == 0)
         return;
     if (locks)

@@ -9,8 +9,11 @@
  *   node changes nothing else. For a directory, the same applies to the file in it.
  * - A lockfile stays for the TTL plus 15 seconds after its creator asked for it, and after any
  *   daemon of the same boot of its machine last reached the leader.
- * - A member that has a lockfile is only removed by force.
- * - By the end, the lockfiles of dead machines are gone although no program has removed them.
+ * - No holder is stopped in this profile. So with fencing on, a lockfile expires only after a
+ * reboot or the removal of its member. With fencing off, a member that has one is only removed by
+ * force.
+ * - By the end, the lockfiles that may expire are gone from dead machines, although no program has
+ *   removed them.
  * - So are lockfiles that were removed without a quorum, unless they have changed since. Such a
  *   deferred removal never hits another inode, or one that has been locked.
  * - No node shows the real attributes of an expired lockfile.
@@ -163,6 +166,21 @@ bool oracle_may_expire(struct sim *sim, uint64_t inode)
            oracle_of(sim)->boots[name->boot].kept_until_us < sim->now_us + with_grace_us(sim, 0);
 }
 
+static bool has_fencing(struct sim *sim)
+{
+    return lock_table_get_settings(ledger_table(sim)).fence != FENCE_OFF;
+}
+
+/* Whether the cluster knows that a boot is over, or no longer has its machine as a member. */
+static bool is_over(struct sim *sim, size_t boot)
+{
+    const uint64_t node = oracle_of(sim)->boots[boot].node;
+    struct session_view session;
+
+    return oracle_of(sim)->logged_boots[node] != boot ||
+           !lock_table_get_session(ledger_table(sim), node, &session);
+}
+
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode)
 {
     const struct known_name *name = find_lockfile(sim, inode);
@@ -171,6 +189,8 @@ bool oracle_is_abandoned(struct sim *sim, uint64_t inode)
         return false;
     const struct boot *boot = &oracle_of(sim)->boots[name->boot];
     const struct server *server = server_by_id(sim, boot->node);
+    if (has_fencing(sim) && !name->is_removed && (server == NULL || server->held_down))
+        return is_over(sim, name->boot);
     return name->is_removed || server == NULL || server->held_down ||
            memcmp(node_kind_of(server)->boot_id, boot->id, BOOT_ID_BYTES) != 0;
 }
@@ -186,6 +206,9 @@ static void check_expiry(struct sim *sim, unsigned number)
     const struct boot *boot = &oracle->boots[name->boot];
     const uint64_t until_us =
         boot->kept_until_us > name->kept_until_us ? boot->kept_until_us : name->kept_until_us;
+    if (has_fencing(sim) && !is_over(sim, name->boot))
+        sim_fail(sim, SIM_SAFETY, "lockfile %u expires, although its holder is not stopped",
+                 number);
     if (sim->now_us < until_us)
         sim_fail(sim, SIM_SAFETY,
                  "lockfile %u of server %" PRIu64 " expires %" PRIu64 " ms too early", number,
@@ -226,7 +249,7 @@ static void check_gone(struct sim *sim, const struct lock_table *table,
              !is_locked(table, name->inode))
         sim->stats->flock_files_evicted++;
     else if (command->type != COMMAND_FILE_UNLINK && command->type != COMMAND_FILE_UNDO &&
-             command->type != COMMAND_FILE_RENAME)
+             command->type != COMMAND_FILE_RENAME && command->type != COMMAND_FILE_BREAK)
         sim_fail(sim, SIM_SAFETY, "name %u goes by command %d", number, (int)command->type);
 }
 
@@ -345,7 +368,7 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
         oracle->logged_boots[command->node] =
             find_boot(oracle, command->node, command->start.boot_id);
     /* Other profiles remove members by force. */
-    if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT)
+    if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT && !has_fencing(sim))
         check_left(sim, command->member.id);
     if (command->type == COMMAND_FILE_UNLINK)
         note_unlink(sim, command, result->error);

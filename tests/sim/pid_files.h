@@ -8,13 +8,14 @@
 
 #include "fences.h"
 
-enum { PID_NAMES = 6, PID_TEXT_BYTES = 48 };
+enum { PID_NAMES = 7, PID_TEXT_BYTES = 48 };
 
 /* How the programs that share a name exclude each other. */
 enum pid_custom {
     BY_PID = 1,
     BY_LOCKED_PID = 2, /* by the PID too, but some also flock the file for a while */
     BY_FLOCK = 4,      /* by flock, and the PID is only information */
+    BY_DIRECTORY = 8,  /* by mkdir of the file's directory, of which each machine has its own */
 };
 
 struct pid_name {
@@ -29,6 +30,8 @@ extern const struct pid_name pid_names[PID_NAMES];
 enum pid_step {
     DO_WORK, /* ends every recipe */
     DO_REMOVE,
+    DO_RMDIR,
+    DO_MKDIR,
     DO_CREATE, /* with O_EXCL */
     DO_TRUNCATE,
     DO_OPEN,
@@ -102,6 +105,8 @@ struct pid_world {
         char text[PID_TEXT_BYTES];
         enum pid_promise promise;
         size_t writer;
+        uint64_t record;    /* the id of the writer's holder record */
+        bool has_ended;     /* its node has reported the writer's exit */
         bool was_exclusive; /* the name was created with O_EXCL */
         uint64_t creator;   /* the node that did so or took it over, until another one writes */
     } files[PID_NAMES];

@@ -42,6 +42,20 @@ void kernel_begin_call(struct server *server, const struct node_request *request
         node_inspect_make_busy(node_of(server), request->inode, callers_draw(server, 4));
 }
 
+bool kernel_has_locked(const struct server *server, uint64_t directory)
+{
+    const struct node_callers *callers = callers_of(server);
+
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++) {
+        const struct kernel_call *call = &callers->calls[slot];
+        if (callers->asks[slot].used && call->request.inode == directory &&
+            (call->step == CALL_FIRST_ATTEMPT || call->step == CALL_SECOND_ATTEMPT ||
+             (call->step == CALL_LOOKS_UP && call->resumes_us == 0)))
+            return true;
+    }
+    return false;
+}
+
 static void send_step(struct server *server, struct kernel_call *call)
 {
     const struct node_request *change = &call->request;

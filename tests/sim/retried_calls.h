@@ -39,6 +39,9 @@ void kernel_begin_call(struct server *server, const struct node_request *request
  * result that the caller gets. */
 bool kernel_continues_call(struct server *server, struct node_reply *reply);
 void kernel_resume_calls(struct server *server);
+/* Whether a call holds the kernel's lock on a directory, as it does from the lookup of a name until
+ * the change is answered. No other process of that machine can add or remove a name there. */
+bool kernel_has_locked(const struct server *server, uint64_t directory);
 /* Whether the process is inside a system call that the kernel restarts, or may still restart. It
  * cannot end before that call returns. */
 bool kernel_is_in_call(const struct server *server, uint32_t pid);

@@ -228,6 +228,7 @@ enum sim_exit {
     X(pid_files_labelled, 0)                                                                       \
     X(pid_files_by_pattern, 0)                                                                     \
     X(pid_files_locked, 0)                                                                         \
+    X(pid_files_in_directory, 0)                                                                   \
     X(pid_files_expired, 0)                                                                        \
     X(pid_files_in_old_format, 0)                                                                  \
     X(pid_writes_refused, 0)                                                                       \

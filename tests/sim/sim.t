@@ -146,7 +146,7 @@ def test_fences():
 def test_pid_files():
     counters = ("pid_files_renamed", "pid_files_taken_over", "pid_files_labelled", "pid_files_by_pattern",
                 "pid_files_locked", "pid_files_expired", "pid_files_in_old_format", "pid_writes_refused",
-                "pid_data_written", "pid_owners_killed")
+                "pid_data_written", "pid_owners_killed", "pid_files_in_directory")
     for live_restarts, events in (([], 450000), (["--live-restarts"], 50000)):
         result = explore("--kind", "node", "--profile", "pid-files", *live_restarts, events=events,
                          counters=() if live_restarts else counters)
