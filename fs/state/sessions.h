@@ -76,8 +76,9 @@ bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint
  * found. Claims that `processes[0]` has requested itself are ignored. */
 uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t node,
                                      const struct process *processes, size_t count);
-/* Whether one of `processes` has acquired or opened one of the latest claims of `node`. */
-bool lock_table_has_claim_of(const struct lock_table *table, uint64_t node,
+/* Whether one of `processes` has acquired or opened one of the latest claims of `node`, and that
+ * claim admits nobody else: it is exclusive, and not one slot of several. */
+bool lock_table_has_mutex_of(const struct lock_table *table, uint64_t node,
                              const struct process *processes, size_t count);
 
 #endif

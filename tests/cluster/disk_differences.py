@@ -129,7 +129,7 @@ class Call:
         self.holders = {path: model.holders[path] for path in names if path in model.holders}
         self.text = self._text_after(offset) if self.file and name in ("put", "rename") else ""
         self.may_take = (self.text and (name == "rename" or offset is not None) and
-                         not self.file.was_locked and not _must_stay(self.file))
+                         not model.is_locked(self.file) and not _must_stay(self.file))
 
     def _text_after(self, offset):
         """Returns the file's text after the call. A number written at offset 0 counts as the whole text, since the
@@ -208,6 +208,9 @@ class Model:
 
     def claims(self, lock):
         return {one: how for one, how in self.flocks.items() if self.descriptors[one].lock is lock}
+
+    def is_locked(self, file):
+        return file.was_locked and bool(self.claims(file.lock))
 
     def keeps_own_lock(self, call):
         return call.file and (self.claims(call.file.lock) or
@@ -326,11 +329,11 @@ class Model:
         self._review(path, holder)
 
     def takes(self, call, path):
-        """Whether a write or rename takes the lockfile `path` by storing the caller's PID. If the caller holds a flock,
-        the PID is only informational."""
+        """Whether a write or rename takes the lockfile `path` by storing the caller's PID. If the caller holds an
+        exclusive flock, the PID is only informational."""
         return (call.may_take and _is_lockfile_name(path) and
                 _mentions_pid(call.text, call.process, not self.was_exclusive.get(path)) and
-                not any(process is call.process for process, _ in self.flocks))
+                not any(process is call.process and how == fcntl.LOCK_EX for (process, _), how in self.flocks.items()))
 
     def _take(self, call, path):
         holder = self.holders[path] = Holder(call.process, call.file, time.monotonic(), has_lockfile=False,
@@ -386,7 +389,7 @@ class Model:
         file = holder.file
         has_lines = re.search(r"\n.", file.text()) and "\0" not in file.text()
         if holder.awaits_pid:
-            holder.has_lockfile = self._contains_pid(path) and not (holder.is_plain and file.was_locked)
+            holder.has_lockfile = self._contains_pid(path) and not (holder.is_plain and self.is_locked(file))
         elif _is_bare(path) and file.was_locked and not holder.is_plain:
             holder.has_lockfile &= self._contains_pid(path)
         elif holder.is_plain or _is_bare(path) or has_lines:

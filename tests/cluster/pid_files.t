@@ -29,6 +29,9 @@ HOLDERS = {
     "cat.lock": "(set -C; echo pid: $$ | cat >$F; :)",
     "host.lock": "set -C; echo $(uname -n) $$ >$F",
     "host-link.lock": "ln -s $(uname -n).example.org:$$ $F",
+    "in-pool.pid": "exec $LOCKFS run --slots 4 ${F%/files/*}/pool -c 'echo $$ >$F && $WORK'",
+    "under-shared.pid": "exec 9>$F.x; flock -s 9; echo $$ >$F; exec 9>&-",
+    "once-locked.pid": "flock $F true; echo $$ >$F",
     "container.lock": "exec unshare -u sh -Cec 'hostname box; echo box $$ >$F; $WORK'",
 }
 # These write to $F without taking it.

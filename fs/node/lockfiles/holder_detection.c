@@ -329,9 +329,10 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
     verdict.is_stoppable = requests->step->config.has_fencer && !lineage->is_spared &&
                            lock_table_has_format(requests->table, FORMAT_LOCKFILES_STAY);
     verdict.made_directory = holder_has_made(requests, request, &change);
-    /* Under a claim, a PID file is only information, and must not keep the next holder out. */
+    /* Under a lock that admits nobody else, a PID file is only information, and must not keep
+     * the next holder out. */
     verdict.takes_lockfile =
-        is_own && !lock_table_has_claim_of(requests->table, requests->step->config.id,
+        is_own && !lock_table_has_mutex_of(requests->table, requests->step->config.id,
                                            request->ancestors, request->ancestors_count);
     return verdict;
 }

@@ -117,11 +117,16 @@ static bool names_holder(const struct applying *applying)
     return applying->session && applying->command->file.holder.processes[0].pid;
 }
 
-/* If a file has been locked, that lock keeps others out, and a PID in it is only information. */
+/* While a file is locked, that lock keeps others out, and a PID in it is only information. Before
+ * FORMAT_LOCKFILES_STAY, any lock in the file's past had that effect. */
 bool lock_table__may_be_taken(const struct lock_table *table, const struct inode *inode)
 {
+    const bool is_locked =
+        inode->was_locked && (lock_table__locks_of(table, inode) ||
+                              !lock_table_has_format(table, FORMAT_LOCKFILES_STAY));
     return lock_table_has_format(table, FORMAT_PID_FILES) && inode->id &&
-           inode->type != FILE_DIRECTORY && !is_locked_or_large(inode);
+           inode->type != FILE_DIRECTORY && inode->content_len <= LIMIT_LOCKFILE_BYTES &&
+           !is_locked;
 }
 
 bool lock_table__takes_lockfile(const struct applying *applying, const struct inode *inode)

@@ -436,13 +436,15 @@ uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t no
     return token;
 }
 
-bool lock_table_has_claim_of(const struct lock_table *table, uint64_t node,
+bool lock_table_has_mutex_of(const struct lock_table *table, uint64_t node,
                              const struct process *processes, size_t count)
 {
     uint32_t slot = session_at(table, lock_table__session(table, node))->claims.tail;
     for (size_t seen = 0; slot && count && seen < LIMIT_OUTER_CLAIMS; seen++) {
         const struct claim *claim = claim_at(table, slot);
-        for (size_t i = 0; i < count; i++)
+        const bool is_mutex = claim->mode == CLAIM_EXCLUSIVE &&
+                              lock_at(table, file_at(table, claim->file)->lock)->limit <= 1;
+        for (size_t i = 0; i < count && is_mutex; i++)
             if (is_process(&processes[i], claim->pid, claim->process_start) ||
                 is_process(&processes[i], claim->opener_pid, claim->opener_start))
                 return true;

@@ -266,6 +266,20 @@ static void test_directory_lock(const char *path, bool is_exclusive, enum fence_
            "a reboot ends that lockfile, and leaves the PID for the script's own rule");
 }
 
+static void test_earlier_lock(void)
+{
+    begin(FENCE_ON);
+    const int64_t inode = root_open(PATH);
+    root_flock(inode, 1);
+    write_pid(inode);
+    tap_ok(!lock_table_is_lockfile(root.fixture->table, (uint64_t)inode),
+           "a PID in a file that is locked is only information");
+    root_close(1);
+    write_pid(inode);
+    root.node = 2;
+    tap_equal(write_pid(inode), -EBUSY, "a PID counts in a file that was locked earlier");
+}
+
 int main(void)
 {
     for (const struct kind *kind = kinds; kind < kinds + sizeof kinds / sizeof *kinds; kind++) {
@@ -283,6 +297,7 @@ int main(void)
         test_directory_lock("files/lock.d/pid", true, mode);
         test_directory_lock("files/lock.d/owner.pid", false, mode);
     }
+    test_earlier_lock();
     tap_equal(root_wrong_snapshots, 0, "every snapshot restores the same table");
     root_end();
     return tap_done();
