@@ -70,6 +70,23 @@ def check_break(node, other):
            "lockfs break kills a user's process, and leaves the PID file that root has created for it")
 
 
+def check_break_with_waiter(node, other):
+    """Without its name, the file would be locked by the waiter, and a new file by the next script."""
+    script = "(set -C; echo $$ >$F); flock $F $WORK"
+    job = f.Job(node, "files/flocked.lock", script)
+    inode = other.shared_agent().shell("stat -c %i " + other.path(job.name)).stdout
+    waiter = other.agent()
+    waiter.begin("flock_file", other.path(job.name), t.EXCLUSIVE)
+    t.wait_until(lambda: other.rows("files", "waiters"))
+    result = p.run(other, t.BUILD + "/lockfs break $F", F=other.path(job.name))
+    t.note(result.stderr)
+    t.same((result.returncode, f.reach_state("ended", job), other.shared_agent().shell("stat -c %i " + other.path(job.name)).stdout),
+           (0, True, inode), "lockfs break kills the holder, and keeps a lockfile for which somebody waits")
+    t.ok(p.run(node, "flock -n $F true", F=node.path(job.name)).returncode, "the waiter then keeps a third script out")
+    waiter.kill()
+    t.wait_until(lambda: p.run(other, "flock -n $F rm $F", F=other.path(job.name)).returncode == 0)
+
+
 def check_drain(node):
     f.Job(node, "draining.pid", "echo $$ >$F && $WORK")
     node.begin_drain()
@@ -88,6 +105,7 @@ def body():
            "another node can remove none of them")
     t.ok("busy" in take(other, "plain.pid").stderr, "another node cannot write its own PID")
     check_break(node, other)
+    check_break_with_waiter(node, other)
     in_directory = f.Job(node, "files/running", IN_DIRECTORY)
 
     cluster.isolate_from_reads(node)

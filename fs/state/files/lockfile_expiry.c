@@ -111,14 +111,32 @@ static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cau
     return names;
 }
 
+/* Takes a lockfile from its holder, but keeps its name. A break of it is thereby complete. */
+static void keep_name(struct lock_table *table, uint32_t slot, enum lockfile_event event)
+{
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    if (is_revoked_lockfile(table, slot))
+        lock_table__set_revoked(table, holder, false, holder_at(table, holder)->fence.breaker);
+    lock_table__advance_lockfile(table, slot, event, 0);
+}
+
+static void complete_break(struct applying *applying, uint32_t slot)
+{
+    if (lock_table__must_remove(applying->table, slot, LOCKFILE_BROKEN))
+        end_lockfile(applying, slot, CAUSE_FORCED);
+    else
+        keep_name(applying->table, slot, LOCKFILE_BROKEN);
+}
+
 /* Returns how long after the last heartbeat a lockfile expires. A directory lasts at least as long
  * as each fenced lockfile in it. */
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_of_dentry(table, slot);
-    if (is_lost_lockfile(table, slot) && lock_table__is_in_use(table, slot) &&
-        !is_revoked_lockfile(table, slot))
-        return UINT32_MAX;
+    if (lock_table__stays(table, slot) ||
+        (is_lost_lockfile(table, slot) && lock_table__is_in_use(table, slot) &&
+         !is_revoked_lockfile(table, slot)))
+        return LOCKFILE_NEVER_EXPIRES;
     uint32_t ms = lock_table__lockfile_lifetime_ms(table, slot);
     for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next) {
         const uint32_t inner_ms = holder_at(table, dentry_at(table, in)->holder)->fence.lifetime_ms;
@@ -167,7 +185,7 @@ int lock_table__expire_lockfiles(struct applying *applying)
         if (lock_table__must_remove(table, slot, LOCKFILE_EXPIRES)) {
             names += expire(applying, slot, CAUSE_EXPIRED);
         } else {
-            lock_table__advance_lockfile(applying->table, slot, LOCKFILE_EXPIRES, 0);
+            keep_name(applying->table, slot, LOCKFILE_EXPIRES);
             names++;
         }
     }
@@ -252,7 +270,7 @@ void lock_table__holder_ended(struct applying *applying)
     if (lock_table_is_end_early(table, &applying->command->holder_end))
         return;
     if (is_revoked_lockfile(table, name)) {
-        end_lockfile(applying, name, CAUSE_FORCED);
+        complete_break(applying, name);
     } else if (how == ENDING_STOPPED) { /* the revoked file is no longer a lockfile */
         lock_table__set_revoked(table, slot, false, 0);
     } else if (how == ENDING_KILLED && is_lockfile(table, name)) {
@@ -265,20 +283,17 @@ void lock_table__holder_ended(struct applying *applying)
     }
 }
 
-static void revoke(struct applying *applying, uint32_t slot)
+static void announce_break(struct applying *applying, uint32_t slot)
 {
     char path[LIMIT_PATH_BYTES];
-    struct lock_table *table = applying->table;
-    struct effect effect = lock_table__lockfile_effect(table, slot, CAUSE_NONE, path);
+    struct effect effect = lock_table__lockfile_effect(applying->table, slot, CAUSE_NONE, path);
     effect.type = EFFECT_REVOKED;
     applying->sink(applying->context, &effect);
-    lock_table__set_revoked(table, dentry_at(table, slot)->holder, true, applying->command->uid);
-    revoke_contents(table, slot);
 }
 
 int lock_table__break_lockfile(struct applying *applying)
 {
-    const struct lock_table *table = applying->table;
+    struct lock_table *table = applying->table;
     const struct command *command = applying->command;
     const struct inode *inode = inode_at(table, lock_table__inode(table, command->inode));
     const uint32_t slot = lock_table__lockfile_of(table, inode);
@@ -290,11 +305,16 @@ int lock_table__break_lockfile(struct applying *applying)
         return -EPERM;
     if (!must_kill_holder(table, slot) && contains(table, slot, must_kill_holder))
         return -EBUSY;
-    if (!must_kill_holder(table, slot) ||
-        (command->file.is_dead && is_revoked_lockfile(table, slot)))
-        end_lockfile(applying, slot, CAUSE_FORCED);
-    else if (!is_revoked_lockfile(table, slot))
-        revoke(applying, slot);
+    const bool is_revoked = is_revoked_lockfile(table, slot);
+    const bool waits = must_kill_holder(table, slot) && !(command->file.is_dead && is_revoked);
+    if (!is_revoked && (waits || !lock_table__must_remove(table, slot, LOCKFILE_BROKEN)))
+        announce_break(applying, slot);
+    if (!waits) {
+        complete_break(applying, slot);
+    } else if (!is_revoked) {
+        lock_table__set_revoked(table, dentry_at(table, slot)->holder, true, command->uid);
+        revoke_contents(table, slot);
+    }
     return 0;
 }
 

@@ -46,7 +46,8 @@ static enum lockfile_phase after_awaiting(const struct lock_table *table, uint32
                                           enum lockfile_event event, uint32_t sender)
 {
     const struct member_view *member = lock_table_member(table, session_at(table, sender)->node);
-    if (dentry_at(table, slot)->lockfile.is_plain && inode_of_dentry(table, slot)->was_locked)
+    if (dentry_at(table, slot)->lockfile.is_plain &&
+        !lock_table__may_be_taken(table, inode_of_dentry(table, slot)))
         return LOCKFILE_ORDINARY;
     /* A member that is leaving the cluster gets no new lockfiles (rule C15). */
     if (lock_table__shows_pid(table, slot) && !member->leaves)
@@ -97,7 +98,9 @@ bool lock_table__must_remove(const struct lock_table *table, uint32_t slot,
 {
     if (event == LOCKFILE_EXPIRES && lock_table__outlasts_node(table, slot))
         return false;
-    return is_revoked_lockfile(table, slot) || !lock_table__is_in_use(table, slot);
+    return !lock_table__is_in_use(table, slot) ||
+           ((event == LOCKFILE_BROKEN || is_revoked_lockfile(table, slot)) &&
+            !lock_table_has_format(table, FORMAT_LOCKFILES_STAY));
 }
 
 /* Returns the phase of a lockfile that is taken from its holder while it is locked. If it has no
@@ -160,6 +163,7 @@ static enum lockfile_phase phase_after(const struct lock_table *table, uint32_t 
     case LOCKFILE_HOLDER_ENDED:
         return unless_data(table, slot, phase);
     case LOCKFILE_HOLDER_KILLED:
+    case LOCKFILE_BROKEN:
         return after_loss(table, slot);
     case LOCKFILE_EXPIRES:
         /* The session of a file that outlasts its node can now end. A holder that was only cut off

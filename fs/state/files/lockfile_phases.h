@@ -35,14 +35,15 @@ enum lockfile_event {
     LOCKFILE_HOLDER_LOSES_LOCK,
     LOCKFILE_LOCK_BROKEN,  /* the holder loses its lock by `lockfs break` */
     LOCKFILE_HOLDER_ENDED, /* the caller has set its record to HOLDER_ENDED */
-    /* These two take the lockfile from its holder but keep its name, so they must not be reported
+    /* These three take the lockfile from its holder but keep its name, so they must not be reported
      * if lock_table__must_remove() is true. */
     LOCKFILE_HOLDER_KILLED,
+    LOCKFILE_BROKEN,
     LOCKFILE_EXPIRES,
 };
 
-/* Whether the caller must remove the lockfile or set it aside, instead of reporting the event
- * LOCKFILE_HOLDER_KILLED or LOCKFILE_EXPIRES. */
+/* Whether the caller must remove the lockfile or set it aside, instead of reporting one of the last
+ * three events. */
 bool lock_table__must_remove(const struct lock_table *table, uint32_t slot,
                              enum lockfile_event event);
 /* Moves a name to the phase that follows an event. When it becomes a lockfile or stops being one,

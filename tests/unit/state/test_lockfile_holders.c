@@ -407,7 +407,9 @@ static void test_revocation(void)
     be(1, 7);
     root_flock(inode, 1);
     root_submit(confirmation);
-    tap_ok(!root_find("job.lock"), "another process's lock does not undo a revocation");
+    tap_ok(root_find("job.lock") && lock_table_get_fenced(root.fixture->table, 1, holder.fence_key,
+                                                          &fenced) == FATE_LOST,
+           "another process's lock keeps the name, but does not undo a revocation");
 }
 
 static struct holder_view holder_of(const char *path)

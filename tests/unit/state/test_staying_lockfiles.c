@@ -266,6 +266,24 @@ static void test_directory_lock(const char *path, bool is_exclusive, enum fence_
            "a reboot ends that lockfile, and leaves the PID for the script's own rule");
 }
 
+static void test_break_of_locked_file(void (*make)(void), bool is_node_down, const char *whose)
+{
+    begin(FENCE_ON);
+    make();
+    root.node = 2;
+    root.pid = HOLDER + 1;
+    root_flock(root_find(PATH), 1);
+    root_break(PATH);
+    root.node = 1;
+    if (is_node_down)
+        root_expire(1, A_YEAR_MS);
+    else if (holder_of(PATH).is_revoked)
+        report_end(PATH, ENDING_STOPPED);
+    tap_ok(first_lockfile().is_lost && !holder_of(PATH).is_revoked &&
+               !(root.is_spared && first_lockfile().is_fenced),
+           "a break takes a locked lockfile from %s, but leaves its name", whose);
+}
+
 static void test_earlier_lock(void)
 {
     begin(FENCE_ON);
@@ -297,6 +315,9 @@ int main(void)
         test_directory_lock("files/lock.d/pid", true, mode);
         test_directory_lock("files/lock.d/owner.pid", false, mode);
     }
+    test_break_of_locked_file(stoppable, false, "a killed holder");
+    test_break_of_locked_file(stoppable, true, "a holder whose node is down");
+    test_break_of_locked_file(spared, false, "a spared holder");
     test_earlier_lock();
     tap_equal(root_wrong_snapshots, 0, "every snapshot restores the same table");
     root_end();
