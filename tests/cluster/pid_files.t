@@ -90,8 +90,11 @@ def check_break_with_waiter(node, other):
 def check_drain(node):
     f.Job(node, "draining.pid", "echo $$ >$F && $WORK")
     node.begin_drain()
-    t.ok("No locks available" in take(node, "late.pid").stderr, "a draining node refuses a new holder")
-    t.same(p.run(node, "echo 4000000 >$F", F=node.path("files", "late.lock")).returncode, 0, "a draining node stores other numbers")
+    t.ok("No locks available" in take(node, "late.pid").stderr and "late.pid" not in node.ls("files"),
+         "a draining node refuses a new holder, and leaves no empty file")
+    t.ok("No locks available" in take(node, "copy.pid").stderr and node.cat("files", "copy.pid"),
+         "a draining node does not empty a stale PID file for a new holder")
+    t.same(p.run(node, "echo 4000000 1<>$F", F=node.path("files", "copy.pid")).returncode, 0, "a draining node stores other numbers")
 
 
 def body():

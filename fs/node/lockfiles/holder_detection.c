@@ -212,6 +212,44 @@ static bool holder_has_made(const struct requests *requests, const struct node_r
             has_made(requests, lineage->named.parent, change->directory));
 }
 
+/* Whether a running process of this node holds a lockfile, or the directory that contains it. */
+static bool is_held_here(const struct requests *requests, uint64_t id)
+{
+    struct holder_view holder;
+    return lock_table_get_holder_of(requests->table, id, &holder) && holder.has_lockfile &&
+           holder.node == requests->step->config.id;
+}
+
+bool lockfiles_prepares_pid_file(const struct requests *requests,
+                                 const struct node_request *request)
+{
+    const struct lock_table *table = requests->table;
+    const uint64_t id = local__ordinary_inode(requests, request->inode);
+    if (request->op == NODE_OP_OPEN)
+        return request->open.truncate && !is_held_here(requests, id) &&
+               lock_table_syntax_to_take(table, id, 0, (struct span){NULL, 0}) != PID_NOWHERE;
+    return id && request->op == NODE_OP_CREATE && request->open.write && !request->open.exclusive &&
+           !request->open.unnamed && request->name.len <= LIMIT_NAME_BYTES &&
+           lock_table_is_lockfile_name(table, request->name) &&
+           !lock_table_look_up(table, id, request->name) && !lock_table_is_lockfile(table, id) &&
+           !has_made(requests, request->process.pid, id);
+}
+
+bool lockfiles_adds_holder(const struct requests *requests, const struct node_request *request,
+                           const struct holder_verdict *verdict)
+{
+    struct inode_view file;
+    struct span name;
+    if (!verdict->takes_lockfile)
+        return false;
+    const uint64_t id = destination_of(requests, request, &name);
+    if (request->op == NODE_OP_WRITE)
+        return lock_table_get_inode(requests->table, id, &file) && file.size &&
+               !is_held_here(requests, id);
+    const uint64_t target = lock_table_look_up(requests->table, id, name);
+    return !is_held_here(requests, target ? target : id);
+}
+
 /* Whether the PID is that of the caller, of a script for which it acts as a subshell or as mv(1),
  * or of a child of these. A program such as cat(1) that writes its parent's PID is making a copy.
  * So is a script that renames a file with a child's PID, unless it has written that file itself. */

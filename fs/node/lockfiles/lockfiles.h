@@ -36,6 +36,15 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
 /* Remembers the caller of a WRITE if the data may be a PID, for a later rename of the file. Also
  * remembers the caller of a MKDIR, which may put a PID file there. */
 void lockfiles_note_change(struct requests *requests, const struct node_request *request);
+/* Whether a request creates a lockfile's name without O_EXCL, or empties such a file, so that its
+ * caller may be about to take a new lock by writing its PID. A node that takes no new locks must
+ * refuse this request and not the PID, or the empty file would keep the program out for ever. */
+bool lockfiles_prepares_pid_file(const struct requests *requests,
+                                 const struct node_request *request);
+/* Whether a write or rename takes a lockfile that no running process of this node holds. A write
+ * into an empty file does not count, because it only completes what the caller has prepared. */
+bool lockfiles_adds_holder(const struct requests *requests, const struct node_request *request,
+                           const struct holder_verdict *verdict);
 /* Decides which processes hold the lockfile that a request creates or writes. The result points
  * into the request. */
 struct holder_verdict lockfiles_judge_holder(const struct requests *requests,

@@ -256,25 +256,6 @@ static int describe(struct requests *requests, const struct node_request *reques
     }
 }
 
-/* Whether a write or rename takes a lockfile, other than one that a running process of this node
- * already holds. */
-static bool adds_holder(const struct requests *requests, const struct node_request *request,
-                        const struct command *command)
-{
-    struct holder_view holder;
-    if (!command->file.holder.takes_lockfile)
-        return false;
-    uint64_t id = command->inode;
-    if (request->op == NODE_OP_RENAME) {
-        const uint64_t directory = local__ordinary_inode(requests, request->rename.inode);
-        const uint64_t target =
-            lock_table_look_up(requests->table, directory, request->rename.name);
-        id = target ? target : directory;
-    }
-    return !lock_table_get_holder_of(requests->table, id, &holder) || !holder.has_lockfile ||
-           holder.node != requests->step->config.id;
-}
-
 int operations__change_ordinary(struct requests *requests, const struct node_request *request,
                                 uint64_t id)
 {
@@ -304,8 +285,13 @@ int operations__change_ordinary(struct requests *requests, const struct node_req
         return -ESTALE;
     if (request->op == NODE_OP_UNLINK || request->op == NODE_OP_RENAME)
         command.handle = local__holder_of_moved(requests, request);
-    if (local__refuses_claims(requests) && adds_holder(requests, request, &command))
+    const bool prepares = lockfiles_prepares_pid_file(requests, request);
+    if (local__refuses_claims(requests) &&
+        (prepares || lockfiles_adds_holder(requests, request, &command.file.holder)))
         return -ENOLCK;
+    if (prepares && request->op == NODE_OP_CREATE &&
+        lock_table_get_counts(requests->table).quarantine_ms)
+        return -EBUSY;
     lockfiles_note_change(requests, request);
     inflight__name_caller(request, &command); /* for the history, if the change is refused */
     if (request->op == NODE_OP_WRITE)

@@ -47,7 +47,8 @@ static bool needs_fencer(const struct requests *requests, const struct node_requ
     struct inode_view file;
     if (lock_table_get_inode(requests->table, local__ordinary_inode(requests, request->inode),
                              &file))
-        return takes_lockfile(requests, request) &&
+        return (takes_lockfile(requests, request) ||
+                lockfiles_prepares_pid_file(requests, request)) &&
                local__lacks_fencer(requests, file.lock, &request->process);
     const struct kernel_inode *directory = tree_inode(&requests->tree, request->inode);
     return directory && node_asks_for_claim(request) &&

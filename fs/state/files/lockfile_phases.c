@@ -49,8 +49,9 @@ static enum lockfile_phase after_awaiting(const struct lock_table *table, uint32
     if (dentry_at(table, slot)->lockfile.is_plain &&
         !lock_table__may_be_taken(table, inode_of_dentry(table, slot)))
         return LOCKFILE_ORDINARY;
-    /* A member that is leaving the cluster gets no new lockfiles (rule C15). */
-    if (lock_table__shows_pid(table, slot) && !member->leaves)
+    /* In older formats, a member that was leaving could not complete its lockfile. */
+    if (lock_table__shows_pid(table, slot) &&
+        (!member->leaves || lock_table_has_format(table, FORMAT_LOCKFILES_STAY)))
         return LOCKFILE_HELD;
     return event == LOCKFILE_PID_WRITTEN && !lacks_needed_pid(table, slot) ? LOCKFILE_ORDINARY
                                                                            : LOCKFILE_AWAITS_PID;

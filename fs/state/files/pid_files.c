@@ -88,24 +88,12 @@ int lock_table__check_taking(struct applying *applying, const struct inode *inod
     /* After a restore, a holder in the old cluster may still be running (rule C14). */
     if (table->quarantine_ms)
         return -EBUSY;
-    return member && member->leaves ? -ENOLCK : lock_table__make_room_for_holder(applying);
-}
-
-/* Whether the sender could create the name again if lockfs removed it. Its supplementary groups are
- * unknown, so a file that it owns is taken as a sign that it is in the directory's group, unless
- * that is root's. */
-static bool may_recreate(const struct applying *applying, uint32_t slot)
-{
-    const struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    const struct permissions directory =
-        lock_table__permissions(table, inode_at(table, dentry_at(table, slot)->directory));
-    const bool owns_file = inode_of_dentry(table, slot)->uid == command->uid;
-    if (!command->uid || command->uid == directory.uid)
-        return true;
-    return (owns_file || !(directory.mode & MODE_STICKY)) &&
-           directory.mode &
-               ((owns_file && directory.gid) || command->gid == directory.gid ? 022 : 002);
+    /* The node may have created or emptied the file before it knew that it is leaving (rule C15).
+     */
+    const bool completes =
+        !inode->content_len && lock_table_has_format(table, FORMAT_LOCKFILES_STAY);
+    return member && member->leaves && !completes ? -ENOLCK
+                                                  : lock_table__make_room_for_holder(applying);
 }
 
 void lock_table__take_lockfile(struct applying *applying, uint32_t slot)

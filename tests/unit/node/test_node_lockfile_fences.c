@@ -807,6 +807,21 @@ static void test_drain(bool is_found)
            "a drain frees a lockfile only if its holder has ended");
 }
 
+/* An empty PID file that is left behind would keep its program out for ever. */
+static void test_pid_file_in_drain(void)
+{
+    struct nodes_file claim;
+    begin("fence on");
+    nodes_mkdir(nodes, A, "other");
+    nodes_claim(nodes, N, "other", "a", OPERATOR, &claim); /* keeps the drain from ending */
+    open_plainly("j.pid");
+    send_event(NODE_EVENT_DRAIN);
+    tap_ok(!write_text("7\n") && fence()->id,
+           "a draining node accepts the PID of a file it created");
+    tap_equal(open_plainly("k.pid"), -ENOLCK, "a draining node creates no new PID file");
+    tap_equal(open_plainly("data"), 0, "a draining node creates other files");
+}
+
 /* Restarts N first, so that the format changes while its daemon runs. */
 static void restart_with_format(uint32_t format)
 {
@@ -885,6 +900,7 @@ static void test_no_fencer(void)
     tap_equal(write_text("7\n"), -ENOLCK, "without a fencer, a lockfile gets no PID");
     tap_equal(remove_own(), 0, "without a fencer, a lockfile can be removed");
     tap_equal(create_in(directory, "j.lock"), -ENOLCK, "without a fencer, no lockfile is created");
+    tap_equal(open_plainly("j.pid"), -ENOLCK, "without a fencer, no PID file is created");
     tap_equal(create_in(directory, "data"), 0, "other files need no fencer");
     nodes_set(nodes, A, "l", ".fence", "off");
     nodes_run(nodes, 500);
@@ -956,6 +972,7 @@ int main(void)
     test_break_of_silent(true);
     test_drain(false);
     test_drain(true);
+    test_pid_file_in_drain();
     test_upgrade();
     test_quit();
     test_other_cluster();

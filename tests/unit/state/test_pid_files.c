@@ -278,7 +278,14 @@ static void test_learner(void)
     tap_equal(root_rename("files/own/b.pid", "files/own/held.pid"), -EBUSY,
               "a learner's rename onto a held lockfile fails as on a voter");
     root_submit((struct command){.type = COMMAND_LEAVE, .member.id = 2});
-    tap_equal(put("files/own/c.pid", "8"), -ENOLCK, "a member that leaves takes no lockfile");
+    root.node = 1;
+    root.holder = (struct holder_verdict){.number = 0};
+    root_write(root_open("files/own/c.pid"), "x");
+    be(2, 8);
+    tap_equal(root_write(root_find("files/own/c.pid"), "8"), -ENOLCK,
+              "a member that leaves takes no lockfile");
+    tap_ok(!put("files/own/d.pid", "8") && root_is_lockfile("files/own/d.pid"),
+           "a member that leaves can complete a lockfile that it has created");
 }
 
 static void test_old_format(void)
