@@ -102,7 +102,8 @@ enum port_state {
 /* This many stale lockfiles are listed, and the others are only counted. */
 enum { ENDED_LOCKFILES_MAX = 3 };
 
-/* Stale lockfiles: those whose holders have exited, on any node. */
+/* Stale lockfiles on any node: those whose holders have exited, or which stay although their node
+ * is down. */
 struct ended_lockfiles {
     size_t count;
     struct ended_lockfile {
@@ -131,6 +132,7 @@ struct facts {
     struct mount_facts mount;
     struct disk_facts disk;
     struct ended_lockfiles ended;
+    struct ended_lockfiles stranded;
     struct failing_jobs jobs;
     bool path_was_given;
     struct path_facts path; /* the path on the command line, or else the mount point */

@@ -435,13 +435,15 @@ static void read_control_files(struct facts *facts, size_t row)
                 FACT_TEXT_BYTES);
 }
 
-/* Adds the lockfile that `row` describes to the stale lockfiles in `facts`, if its holder has
- * exited. `lock` is the lockfile's directory, relative to the mount point. */
+/* Adds the lockfile that `row` describes to the stale lockfiles in `facts`, if it is one.
+ * `lock` is the lockfile's directory, relative to the mount point. */
 static void note_if_ended(struct facts *facts, const char *lock, const struct row *row)
 {
-    if (!row->ended || ++facts->ended.count > ENDED_LOCKFILES_MAX)
+    struct ended_lockfiles *list = row->stranded ? &facts->stranded : &facts->ended;
+
+    if (!(row->ended || row->stranded) || ++list->count > ENDED_LOCKFILES_MAX)
         return;
-    struct ended_lockfile *lockfile = &facts->ended.first[facts->ended.count - 1];
+    struct ended_lockfile *lockfile = &list->first[list->count - 1];
     struct text path = {lockfile->path, sizeof lockfile->path - 1, 0};
     text_string(&path, facts->mount.point);
     text_string(&path, strcmp(lock, "/") == 0 ? "" : lock);

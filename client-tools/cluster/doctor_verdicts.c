@@ -285,6 +285,7 @@ static void judge_missing_daemon(struct judge *judge)
 static void judge_lockfiles(struct judge *judge)
 {
     const struct ended_lockfiles *ended = &judge->facts->ended;
+    const struct ended_lockfiles *stranded = &judge->facts->stranded;
     const char *point = judge->facts->mount.point;
 
     /* Any user can choose the path of a lockfile, so keep it out of commands that root may
@@ -299,6 +300,16 @@ static void judge_lockfiles(struct judge *judge)
             "in total, the holders of %zu lockfiles have exited\n"
             "lockfs ls %s | grep 'has exited'",
             ended->count, point);
+    for (size_t i = 0; i < MIN(stranded->count, ENDED_LOCKFILES_MAX); i++)
+        add(judge, SEVERITY_WARNING,
+            "%s is a lockfile of %s, and will stay although that node is down\n"
+            "unless its work is going on there, free it with lockfs break PATH",
+            stranded->first[i].path, stranded->first[i].holder);
+    if (stranded->count > ENDED_LOCKFILES_MAX)
+        add(judge, SEVERITY_WARNING,
+            "in total, %zu lockfiles stay although their nodes are down\n"
+            "lockfs ls %s | grep 'will stay'",
+            stranded->count, point);
     if (judge->facts->status.set_aside > 0)
         add(judge, SEVERITY_WARNING,
             "lockfiles of lost nodes were set aside, because they may contain data: %.0f in total\n"

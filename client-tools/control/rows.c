@@ -124,6 +124,9 @@ static void take_word(struct row *row, char *word)
         row->expired = row->expired || strcmp(key, "expired") == 0;
         row->ended = row->ended || strcmp(key, "ended") == 0;
         row->unfenced = row->unfenced || strcmp(key, "unfenced") == 0;
+        row->lost = row->lost || strcmp(key, "lost") == 0;
+        row->stays = row->stays || strcmp(key, "stays") == 0;
+        row->stranded = row->stranded || strcmp(key, "stranded") == 0;
         return;
     }
     field_make_readable(word);
@@ -242,7 +245,8 @@ const struct row *rows_find_lasting(const struct rows *holders)
     const struct row *found = rows_find_manual(holders);
 
     for (size_t i = 0; i < holders->count && found == NULL; i++) {
-        if (row_is_lockfile(&holders->rows[i]) && holders->rows[i].ended)
+        if (row_is_lockfile(&holders->rows[i]) &&
+            (holders->rows[i].ended || holders->rows[i].stranded))
             found = &holders->rows[i];
     }
     return found;
@@ -420,7 +424,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     if (holders->count > 0)
         row_describe_reason(row, &text);
     if (lasting != NULL && row_is_lockfile(lasting))
-        text_string(&text, "; " ENDED_ADVICE);
+        add(&text, "; %s", lasting->stranded ? STRANDED_ADVICE : ENDED_ADVICE);
     ret_text[text.len] = '\0';
 }
 
@@ -501,6 +505,12 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
         print_names_json(json, row);
         if (row->unfenced)
             json_literal(json, "unfenced", "true");
+        if (row->lost)
+            json_literal(json, "lost", "true");
+        if (row->stays)
+            json_literal(json, "stays", "true");
+        if (row->stranded)
+            json_literal(json, "stranded", "true");
         if (row->deadlock)
             json_literal(json, "deadlock", "true");
         if (row->standby)

@@ -64,6 +64,9 @@ struct row {
     bool expired;                /* a claim whose node has been down for longer than the TTL */
     bool ended;                  /* the holder's process has exited */
     bool unfenced;               /* a lockfile whose holder would not be paused in a network cut */
+    bool lost;     /* a lockfile that was taken from its holder, but kept because it was locked */
+    bool stays;    /* a lockfile that would not expire, because its holder would not be stopped */
+    bool stranded; /* a lockfile that stays, and whose node is down */
     size_t openers_count;
     char (*openers)[40];       /* if `ended`: local processes with the file open */
     struct forecast *forecast; /* what fencing would stop; NULL before forecast_make() */
@@ -143,6 +146,11 @@ const char *row_user(const struct row *row);
 #define ENDED_ADVICE                                                                               \
     "check that none of its children is still running, then remove the lockfile with 'lockfs "     \
     "break'"
+
+/* What to do about a lockfile whose node is down. */
+#define STRANDED_ADVICE                                                                            \
+    "its node is down, and the lockfile will stay because its work may be going on there; if you " \
+    "know that it is not, free it with 'lockfs break'"
 
 /* A buffer size that suffices for the descriptions below. */
 enum { ROWS_WORDS_BYTES = 2048 };

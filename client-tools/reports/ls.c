@@ -100,10 +100,13 @@ static void print_lock(struct listing *listing, const char *path, const struct r
     }
     rows_describe(holders, waiters, presence, text, sizeof text);
     print_path(path);
-    bool unfenced = false;
+    const char *mark = "";
     for (size_t i = 0; i < holders->count; i++)
-        unfenced = unfenced || holders->rows[i].unfenced;
-    printf(": %s%s\n", text, unfenced ? "; unfenced: would not be paused in a network cut" : "");
+        if (holders->rows[i].unfenced && !holders->rows[i].stranded)
+            mark = holders->rows[i].stays
+                       ? "; unfenced: would neither be paused nor expire in a network cut"
+                       : "; unfenced: would not be paused in a network cut";
+    printf(": %s%s\n", text, mark);
 }
 
 /* Prints the files at and below the lock path that have holders or waiters, and returns their

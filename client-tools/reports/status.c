@@ -187,7 +187,9 @@ static void print_rows(const char *title, const struct rows *rows)
             print_manual(row);
         if (row->reason != NULL)
             printf("    reason: %s\n", row->reason);
-        if (row->ended)
+        if (row->stranded)
+            puts("    " STRANDED_ADVICE);
+        else if (row->ended)
             print_ended(row);
         if (row->forecast != NULL)
             forecast_print(row->forecast);

@@ -73,9 +73,19 @@ static void say_nodes(struct summary *summary, const char *mount)
         say(summary, SUMMARY_NODES, "unknown");
 }
 
-static void say_held(struct summary *summary, int holders)
+static void say_held(struct summary *summary, const char *mount, int holders)
 {
-    if (holders > COUNTED_HOLDERS_MAX)
+    char *metrics = NULL;
+    double stranded = 0;
+
+    if (holders > 0 && control_file_read(mount, "metrics", &metrics) == 0)
+        stranded = metric_value(metrics, "lockfs_lockfiles_of_down_nodes", 0);
+    free(metrics);
+    if (stranded > 0)
+        say(summary, SUMMARY_HELD,
+            "%d; lockfiles whose node is down, and which may stay: %.0f (see lockfs ls)", holders,
+            stranded);
+    else if (holders > COUNTED_HOLDERS_MAX)
         say(summary, SUMMARY_HELD, "more than %d (see lockfs ls)", COUNTED_HOLDERS_MAX);
     else if (holders >= 0)
         say(summary, SUMMARY_HELD, "%d%s%s", holders, geteuid() == 0 ? "" : " that you may see",
@@ -141,7 +151,7 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
     }
     say_locking(ret_summary, &status);
     say_nodes(ret_summary, mount);
-    say_held(ret_summary, holders);
+    say_held(ret_summary, mount, holders);
     say_waiting(ret_summary, mount, &status);
     say_jobs(ret_summary, mount, &status);
 }

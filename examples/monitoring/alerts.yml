@@ -78,6 +78,16 @@ groups:
           summary: A program has waited for a lock for {{ $value | humanizeDuration }}
           description: The command "lockfs ls" shows who waits, and who holds the lock.
 
+      - alert: LockfsLockfileStays
+        # A lockfile whose holder is paused expires after the TTL plus 15 seconds, which must be less than `for`.
+        expr: max by (job) (lockfs_lockfiles_of_down_nodes) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Lockfiles stay although their node is down: {{ $value }}"
+          description: The command "lockfs doctor" lists them. Unless their work is going on there, free them with "lockfs break PATH".
+
       - alert: LockfsSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (instance, le) (rate(lockfs_log_sync_seconds_bucket[10m]))) > 0.1

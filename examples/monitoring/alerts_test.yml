@@ -141,6 +141,21 @@ tests:
               summary: A program has waited for a lock for 2h 0m 0s
               description: The command "lockfs ls" shows who waits, and who holds the lock.
 
+  - name: a lockfile of a dead node expires, and later another one stays
+    interval: 1m
+    input_series:
+      - series: lockfs_lockfiles_of_down_nodes{job="lockfs", instance="a:7102"}
+        values: 0 1 0x8 1x10
+    alert_rule_test:
+      - {eval_time: 7m, alertname: LockfsLockfileStays, exp_alerts: []}
+      - eval_time: 18m
+        alertname: LockfsLockfileStays
+        exp_alerts:
+          - exp_labels: {job: lockfs, severity: warning}
+            exp_annotations:
+              summary: "Lockfiles stay although their node is down: 1"
+              description: The command "lockfs doctor" lists them. Unless their work is going on there, free them with "lockfs break PATH".
+
   - name: a slow disk and a quick one
     interval: 1m
     input_series:

@@ -105,6 +105,8 @@ function lockProblems({ locks }) {
     about(having("holders", (claim) => claim.expired), "Expired claim on *.", "Expired claims on *.", lockLink),
     about(having("holders", (claim) => claim.mode === "lockfile" && claim.ended),
       "Lockfile * names a process that has ended.", "Lockfiles * name processes that have ended.", lockLink),
+    about(having("holders", (claim) => claim.stranded),
+      "Lockfile * stays although its node is down.", "Lockfiles * stay although their nodes are down.", lockLink),
   ];
 }
 

@@ -64,6 +64,7 @@ function claimCells({ model, pictureTime }, claim, place) {
       claim.left && tag(`${duration(1000 * claim.left)} left`),
       claim.deadlock && tag("deadlock", "bad"),
       claim.ended && (claim.mode === "lockfile" ? tag("process has ended", "warn") : tag("ended; another may have its descriptor")),
+      claim.stranded && tag("node is down; the file stays", "warn"),
       claim.reason && html("q", {}, claim.reason)),
     labelled("token", claim.token),
   ];

@@ -120,6 +120,9 @@ void control__add_lockfile(const struct rendering *file, struct text *line,
     add_command(line, &view->process, (struct span){NULL, 0});
     const bool is_fenced = view->is_fenced && (view->node != requests->step->config.id ||
                                                requests->step->config.has_fencer);
+    text_string(line, view->is_lost ? " lost" : "");
+    text_string(line, view->stays ? " stays" : "");
+    text_string(line, view->is_stranded ? " stranded" : "");
     text_string(line, view->has_ended ? " ended\n" : is_fenced ? "\n" : " unfenced\n");
 }
 

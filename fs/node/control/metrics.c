@@ -271,6 +271,15 @@ static void add_state(const struct requests *requests, struct text *text)
     add_gauge(text, "lockfs_draining", "1: this node is being stopped.", requests->draining);
 }
 
+static uint64_t lockfiles_of_down_nodes(const struct lock_table *table)
+{
+    struct session_view session;
+    uint64_t count = 0;
+    for (uint32_t cursor = 0; lock_table_walk_sessions(table, &cursor, &session);)
+        count += session.ended || session.suspect ? session.lockfiles_count : 0;
+    return count;
+}
+
 static void add_locks(const struct requests *requests, struct text *text)
 {
     const char *name = "lockfs_locks";
@@ -283,6 +292,10 @@ static void add_locks(const struct requests *requests, struct text *text)
                         counts.locks - 1 - counts.locks_held - counts.locks_awaited);
     control__add_sample(text, "gauge", name, NULL, "state=\"held\"", counts.locks_held);
     control__add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
+    add_gauge(
+        text, "lockfs_lockfiles_of_down_nodes",
+        "Lockfiles whose node is down. Those that are still there after the TTL plus 15 s stay.",
+        lockfiles_of_down_nodes(requests->table));
     add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest current claim.", NULL,
                 control__us_since(requests, claim_ms));
     add_seconds(text, "lockfs_longest_wait_seconds",

@@ -201,6 +201,8 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_WARNING, "find /locks -name '.lost-*'");
     facts.ended = (struct ended_lockfiles){1, {{"/locks/job.lock", "sh"}}};
     expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/job.lock is a lockfile of sh");
+    facts.stranded = (struct ended_lockfiles){1, {{"/locks/index.lock", "git"}}};
+    expect(AREA_MOUNT, SEVERITY_WARNING, "index.lock is a lockfile of git, and will stay");
     facts.mount.pid_outside_unit = 4711;
     expect(AREA_MOUNT, SEVERITY_WARNING, "kill 4711;");
     facts.mount.is_off_at_boot = true;
