@@ -719,30 +719,56 @@ static int print_rekeyed(const struct options *options, const char *answer)
     return finish_output();
 }
 
-static void name_claims(const struct options *options, const char *name, uint64_t count)
+/* Lists what a member holds: the lockfiles that would stay, or else all the rest. Returns how many
+ * there are. It prints nothing unless `prints` is set. */
+static uint64_t name_claims(const struct options *options, const struct lock_list *list,
+                            const char *name, bool stays, bool prints)
 {
-    struct lock_list list;
-    int named = 0;
+    uint64_t count = 0;
 
-    print_message("%s accepts no new claims, and leaves once it holds none (--force does not "
-                  "wait). It holds %" PRIu64 ":",
-                  name, count);
-    lock_list_read(options->mount, NULL, &list);
-    for (size_t i = 0; i < list.count; i++) {
-        const struct listed_lock *lock = &list.locks[i];
-        for (size_t j = 0; j < lock->holders.count && named < CLAIMS_NAMED; j++) {
+    for (size_t i = 0; i < list->count; i++) {
+        const struct listed_lock *lock = &list->locks[i];
+        for (size_t j = 0; j < lock->holders.count; j++) {
             const struct row *row = &lock->holders.rows[j];
             char words[ROWS_WORDS_BYTES];
             struct text holder = {words, sizeof words, 0};
-            if (strcmp(row->node, name) != 0)
+            if (strcmp(row->node, name) != 0 || row->stays != stays || ++count > CLAIMS_NAMED ||
+                !prints)
                 continue;
             row_describe(row, &holder);
             row_describe_reason(row, &holder);
             fprintf(stderr, "    %s%s/%s, held by %.*s\n", options->mount,
                     strcmp(lock->path, "/") == 0 ? "" : lock->path, row->file, (int)holder.len,
                     words);
-            named++;
         }
+    }
+    return count;
+}
+
+/* Says what the removal of a member waits for. `held` includes the lockfiles that it does not. */
+static void name_awaited(const struct options *options, const char *name, uint64_t held)
+{
+    struct lock_list list;
+
+    lock_list_read(options->mount, NULL, &list);
+    const uint64_t staying = name_claims(options, &list, name, true, false);
+    if (held > staying) {
+        print_message("%s accepts no new claims, and leaves once it holds none (--force does not "
+                      "wait). It holds %" PRIu64 ":",
+                      name, held - staying);
+        name_claims(options, &list, name, false, true);
+    }
+    lock_list_free(&list);
+}
+
+static void warn_of_lockfiles(const struct options *options, const char *name)
+{
+    struct lock_list list;
+
+    lock_list_read(options->mount, NULL, &list);
+    if (name_claims(options, &list, name, true, false) > 0) {
+        print_message("the removal of %s frees these lockfiles, even if their work goes on:", name);
+        name_claims(options, &list, name, true, true);
     }
     lock_list_free(&list);
 }
@@ -782,7 +808,7 @@ static struct progress check_removal(const struct options *options,
             continue;
         progress.has_claims = true;
         if (names_claims)
-            name_claims(options, *name, row->claims);
+            name_awaited(options, *name, row->claims);
     }
     return progress;
 }
@@ -847,6 +873,8 @@ static void prepare_removal(struct options *options)
     }
     for (char *const *name = options->names; *name != NULL; name++) {
         const struct member *row = find_member(&members, *name);
+        if (row != NULL && row->claims > 0)
+            warn_of_lockfiles(options, *name);
         options->removes_self |= strcmp(*name, options->self) == 0;
         options->removes_key |=
             row != NULL && row->role != ROLE_LEARNER && row->role != ROLE_EPHEMERAL;

@@ -57,7 +57,7 @@ const struct syntax break_syntax = {
              "that checks tokens is safe from them. A manual lock, or a lockfile that is not\n"
              "fenced, ends at once, and its holder is not told.\n"
              "\n"
-             "If a holder's node is down, the lock becomes free only after its TTL and delay.\n"
+             "If any other holder's node is down, its lock is free after the TTL and delay.\n"
              "This command prints how long that takes, and waits if it is a minute or less.\n"
              "An empty file that nobody holds is removed. 'lockfs log' shows who broke a lock.\n",
     .options = option_rows,
@@ -93,6 +93,8 @@ struct breaking {
     uint64_t lockfile; /* the inode number of a revoked lockfile, or 0 */
     uint64_t ttl_ms;   /* the longest TTL among the revoked claims */
     bool is_delayed;
+    bool is_lost;       /* the lockfile was taken from its holder, but is locked */
+    struct stat file;   /* the lockfile before it was broken; `st_nlink` is 0 if there was none */
     const char *advice; /* what to do about an ordinary file that was not removed, or NULL */
     char node[80];      /* a node that still has a revoked claim; empty if all have ended */
     char holder[400];   /* the command and user of that claim */
@@ -188,6 +190,41 @@ static void print_revoked(const struct breaking *breaking, const struct row *row
     print_message("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
 }
 
+/* Says whom the break of a lockfile will kill. The process with the PID may be a script that does
+ * much more than the work for which the lockfile was taken. On a terminal, it also says who will
+ * run on. */
+static void print_victim(const struct breaking *breaking, const struct row *row)
+{
+    char words[ROWS_WORDS_BYTES];
+    struct text text = {words, sizeof words, 0};
+
+    if (!row_is_lockfile(row) || row->ended || (row->unfenced && !isatty(STDERR_FILENO)))
+        return;
+    row_describe(row, &text);
+    print_message(row->unfenced ? "%s: breaking it will not stop %.*s"
+                                : "%s: breaking it will kill %.*s and its descendants",
+                  breaking->options->path, (int)text.len, words);
+}
+
+/* Says so if a lockfile is still there after its break. A successor's file has another mtime. */
+static void print_if_kept(const struct breaking *breaking)
+{
+    const struct lock_path *lock = &breaking->lock_path;
+    const struct timespec *before = &breaking->file.st_mtim;
+    struct stat now;
+
+    if (breaking->file.st_nlink == 0 || lock_path_stat(lock, lock->file, &now) != 0 ||
+        now.st_mtim.tv_sec != before->tv_sec || now.st_mtim.tv_nsec != before->tv_nsec)
+        return;
+    print_message(
+        breaking->is_lost
+            ? "%s: the file is no longer protected, but was locked or waited for, and so was not "
+              "removed"
+            : "%s: the file is no longer protected, but stays; if its program does not "
+              "remove a stale lock, remove the file, or its directory if that is the lock",
+        breaking->options->path);
+}
+
 static int compare_tokens(const void *a, const void *b)
 {
     const uint64_t *first = a;
@@ -236,6 +273,8 @@ static int revoke_claims(struct breaking *breaking)
         const uint64_t token = rows.rows[i].token;
         breaking->is_delayed = breaking->is_delayed || rows.rows[i].kind == ROW_DELAY;
         has_lockfile = has_lockfile || row_is_lockfile(&rows.rows[i]);
+        if (only == 0)
+            print_victim(breaking, &rows.rows[i]);
         if (token == 0 || (only != 0 && token != only))
             continue;
         error = revoke_claim(breaking, token);
@@ -250,8 +289,10 @@ static int revoke_claims(struct breaking *breaking)
     rows_free(&rows);
     if (breaking->tokens != NULL)
         qsort(breaking->tokens, breaking->count, sizeof *breaking->tokens, compare_tokens);
-    if (error == 0 && has_lockfile && only == 0)
+    if (error == 0 && has_lockfile && only == 0) {
+        lock_path_stat(&breaking->lock_path, breaking->lock_path.file, &breaking->file);
         return remove_file(breaking, LOCKFS_LOCKFILE);
+    }
     if (error == 0 && breaking->count == 0 && only == 0 && breaking->lock_path.file[0] != '\0')
         return remove_file(breaking, LOCKFS_IDLE_FILE);
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
@@ -263,8 +304,9 @@ static bool is_revoked_lockfile(const struct breaking *breaking, const struct ro
 {
     uint64_t inode = breaking->lockfile;
 
-    return inode != 0 && row_is_lockfile(row) && row_is_of(row, &breaking->lock_path) &&
-           find_inode(breaking, &inode) != -ENODATA && inode == breaking->lockfile;
+    return inode != 0 && row_is_lockfile(row) && !row->lost &&
+           row_is_of(row, &breaking->lock_path) && find_inode(breaking, &inode) != -ENODATA &&
+           inode == breaking->lockfile;
 }
 
 /* Reads `holders` to find out whether a revoked claim still exists, and whether the lock is in its
@@ -280,12 +322,14 @@ static int look(struct breaking *breaking)
     if (error != 0)
         return error;
     breaking->node[0] = '\0';
-    breaking->is_delayed = false;
+    breaking->is_delayed = breaking->is_lost = false;
     for (size_t i = 0; i < rows.count; i++) {
         const struct row *row = &rows.rows[i];
         const uint64_t token = row->token;
         if (row->kind == ROW_DELAY && row_is_of(row, &breaking->lock_path))
             breaking->is_delayed = true;
+        if (row->lost && row_is_of(row, &breaking->lock_path))
+            breaking->is_lost = true;
         if (is_revoked_lockfile(breaking, row) || bsearch(&token, breaking->tokens, breaking->count,
                                                           sizeof token, compare_tokens) != NULL) {
             snprintf(breaking->node, sizeof breaking->node, "%s", row->node);
@@ -397,6 +441,8 @@ static int wait_for_end(struct breaking *breaking)
         return EXIT_NOT_ACQUIRED;
     if (error == 0 && has_warned)
         print_message("%s: the lock is now broken", breaking->options->path);
+    if (error == 0)
+        print_if_kept(breaking);
     return error == 0 ? 0 : print_error(breaking, error);
 }
 

@@ -273,6 +273,7 @@ def check_background_job(node, other):
     job = int(t.cat(main.notes + ".job"))
     t.wait_until(lambda: exists(other, main.name) and other.cat(main.name))
     result = break_lock(other, main.name)
+    t.ok(re.match(r".*will kill .*PID %d on" % main.pid, result.stderr), "lockfs break first names the main script")
     t.ok(result.returncode == 0 and f.reach_state("ended", main) and t.comes_true(lambda: f.state(node, job) == "ended"),
          "the break of a background job's lockfile kills the main script and the job")
 
