@@ -120,7 +120,7 @@ def contention(one, two, place, method):
     t.same((held >= 10, beside, failed), (True, 0, 0), "%s in %s: one at a time" % (method, place))
 
 
-@t.without_fencing("only then do all kinds of lockfiles expire")
+@t.without_fencing("only then do all kinds of lockfiles expire; lockfile_idioms.t has those that stay")
 def with_its_machine(cluster, dying, living):
     removed_before = living.cat(".lockfs", "events").count('"lockfile_removed"')
     made = sh(dying, "set -e -C; echo $$ >a.lock; mkdir files/d.lock; "
