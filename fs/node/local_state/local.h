@@ -318,8 +318,6 @@ struct changed_files local__changed_files(const struct requests *requests,
  * reply. */
 uint64_t local__note_lookup(struct requests *requests, const struct node_request *request,
                             uint64_t id);
-/* Returns the id of the ordinary file that the request's thread has just looked up, or 0. */
-uint64_t local__last_looked_up(struct requests *requests, const struct node_request *request);
 /* Call this for each request when it arrives. Any request other than LOOKUP ends its thread's
  * sequence of consecutive lookups. */
 void local__end_lookup_sequence(struct requests *requests, const struct node_request *request);

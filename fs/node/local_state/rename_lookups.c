@@ -37,14 +37,6 @@ uint64_t local__note_lookup(struct requests *requests, const struct node_request
     return row->last_number;
 }
 
-uint64_t local__last_looked_up(struct requests *requests, const struct node_request *request)
-{
-    if (!recent_has(&requests->lookup_sequences, request->thread))
-        return 0;
-    const struct lookup_sequence *row = recent_put(&requests->lookup_sequences, request->thread);
-    return tree_ordinary_id(row->last_number);
-}
-
 void local__end_lookup_sequence(struct requests *requests, const struct node_request *request)
 {
     uint64_t renamed = 0;

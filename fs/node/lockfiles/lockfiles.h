@@ -140,6 +140,10 @@ void lockfiles_removals_tick(struct requests *requests);
 /* Whether a request is a step between creating one of this node's lockfiles and writing the PID
  * into it, and so must wait for a quorum instead of timing out. */
 bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request);
+/* Whether a request may be such a step, but comes from a process that is neither the lockfile's
+ * running holder nor a descendant of it. Such a request must not wait. Without the request's
+ * `ancestors`, descendants count as contenders too. */
+bool lockfiles_is_by_contender(const struct requests *requests, const struct node_request *request);
 
 /* reads_without_quorum.c */
 /* Whether a read that cannot reach a quorum should wait for another --op-timeout instead of
@@ -150,10 +154,6 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
  * returns true if so. Otherwise this function replies to the request itself, with ETIMEDOUT or with
  * attributes that show only that the name is taken. */
 bool lockfiles_screen_read(struct requests *requests, const struct node_request *request);
-/* Returns the fence row of a lockfile that is protected against removal by other nodes, or 0 if it
- * is unprotected or not fenced. */
-uint32_t lockfiles_protected_fence(const struct requests *requests,
-                                   const struct own_lockfile *lockfile);
 
 /* liblockfile.c */
 /* Tracks which processes use liblockfile, and what they open. Call it for each request on the

@@ -6,6 +6,9 @@
  * PID there. If the second step fails, a script typically exits as if it had been refused, and
  * leaves the lockfile behind for ever. lockfs cannot remove it either, because another script may
  * ignore the error and work on. So the second step does not fail, but waits for a quorum.
+ *
+ * Only the holder's own calls wait. The same calls of a contender would keep the holder from
+ * removing the lockfile, and so get it killed.
  */
 #include "lockfiles_internal.h"
 
@@ -25,6 +28,24 @@ static bool may_fill(const struct node_request *request)
     default:
         return false;
     }
+}
+
+bool lockfiles_is_by_contender(const struct requests *requests, const struct node_request *request)
+{
+    struct holder_view holder;
+    if (!may_fill(request) ||
+        !lock_table_get_holder_of(requests->table, local__ordinary_inode(requests, request->inode),
+                                  &holder) ||
+        holder.node != requests->step->config.id)
+        return false;
+    /* Whoever writes the first PID becomes the holder. */
+    if (request->op == NODE_OP_WRITE && !holder.number)
+        return false;
+    const struct process *process;
+    for (size_t generation = 0; (process = local__ancestor(request, generation)); generation++)
+        if (process_is_among(process, holder.processes))
+            return false;
+    return true;
 }
 
 bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request)
@@ -59,9 +80,12 @@ bool lockfiles__is_being_completed(const struct requests *requests,
         const enum node_op op = request->op;
         if (!(request->inode & TREE_ORDINARY) || tree_ordinary_id(request->inode) != id)
             continue;
-        if (op == NODE_OP_WRITE
-                ? lockfile->is_unfinished || request->state == REQUEST_READING
-                : lockfile->is_unfinished && (op == NODE_OP_CREATE || op == NODE_OP_OPEN))
+        if (op != NODE_OP_WRITE && op != NODE_OP_CREATE && op != NODE_OP_OPEN &&
+            op != NODE_OP_SETATTR)
+            continue;
+        /* A change that has been proposed may be repeated at its timeout, and will wait then. */
+        if (request->state == REQUEST_READING ||
+            (lockfile->is_unfinished && !request->is_by_contender && op != NODE_OP_SETATTR))
             return true;
     }
     return false;

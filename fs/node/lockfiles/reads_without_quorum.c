@@ -54,16 +54,6 @@ static enum shown shown_of(const struct requests *requests, const struct own_loc
                : SHOWN_NAME;
 }
 
-/* Returns the fence of a lockfile that is protected against removal by other nodes, or 0. With such
- * a fence, the holder is paused before the lockfile can expire, and so need not be warned by an
- * error. */
-uint32_t lockfiles_protected_fence(const struct requests *requests,
-                                   const struct own_lockfile *lockfile)
-{
-    const uint64_t key = lock_table_fence_of_name(requests->table, lockfile->name_id);
-    return lockfile->is_protected ? fencing_lockfile_row(requests->fencing, key) : 0;
-}
-
 /* Replies with a fake inode number, mtime and link count, because programs recognize their own
  * lockfile by these. A directory always gets the same fake number, or rm(1) would not descend into
  * it. */
@@ -132,55 +122,32 @@ static bool has_links(const struct requests *requests, uint64_t id)
     return attr.type != NODE_DIRECTORY && attr.nlink > 1;
 }
 
-/* If the removal of a lockfile may depend on this request, which cannot be answered locally,
+/* If a program may need this read to recognize its lockfile, and it cannot be answered locally,
  * returns how long that lockfile survives without a heartbeat. Otherwise returns 0. */
-static uint32_t lifetime_at_stake(struct requests *requests, const struct node_request *request)
+static uint32_t lifetime_at_stake(const struct requests *requests,
+                                  const struct node_request *request)
 {
     const uint64_t id = subject_of(requests, request);
     const enum node_op op = request->op;
     struct own_lockfile lockfile;
-    bool waits;
-    if (lockfiles_get_own(requests, id, &lockfile)) {
-        /* An update of the mtime (touch) waits only if the lockfile is protected. Other nodes may
-         * break an unprotected lockfile because of its age, so its holder must learn at once that
-         * the touch has failed. */
-        waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
-                (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
-                 (op == NODE_OP_READ || op == NODE_OP_READLINK ||
-                  (op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id)))));
-    } else if (op != NODE_OP_LOOKUP || lockfiles__misses_in_new(requests, request)) {
+    if (!lockfiles_get_own(requests, id, &lockfile) ||
+        lockfiles_is_removed(requests, lockfile.name_id) ||
+        shown_of(requests, &lockfile, id) != SHOWN_NAME)
         return 0;
-    } else {
-        /* Let a lookup wait if its thread has just looked up one of this node's lockfiles. The
-         * thread may be renaming that lockfile, and looking up the new name. */
-        waits = lockfiles_get_own(requests, local__last_looked_up(requests, request), &lockfile) &&
-                !is_on_path(requests, id);
-    }
-    if (!waits || lockfiles_is_removed(requests, lockfile.name_id))
+    if (op != NODE_OP_READ && op != NODE_OP_READLINK &&
+        !(op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id))))
         return 0;
     /* A fenced holder keeps running until shortly before its lockfile expires. Add time so that a
      * request made at that moment may still wait for the full period. */
-    return lockfile.lifetime_ms +
-           (lockfiles_protected_fence(requests, &lockfile) ? LIMIT_LOCKFILE_WAIT_MS : 0);
-}
-
-/* Whether a request is a SETATTR (touch) of a lockfile whose holder is paused. Such a request keeps
- * waiting. If it failed, the holder would see the error when it resumes, and would probably give up
- * a lock that is still its own. */
-static bool touches_paused_lockfile(struct requests *requests, const struct node_request *request)
-{
-    struct own_lockfile lockfile;
-    if (request->op != NODE_OP_SETATTR ||
-        !lockfiles_get_own(requests, subject_of(requests, request), &lockfile))
-        return false;
-    const uint32_t row = lockfiles_protected_fence(requests, &lockfile);
-    return row && fencing_at(requests->fencing, row)->state == HOLDER_PAUSED &&
-           fencing_at(requests->fencing, row)->heard_ms == session_heard_ms(requests->session);
+    const uint64_t key = lock_table_fence_of_name(requests->table, lockfile.name_id);
+    const bool is_fenced = lockfile.is_protected && fencing_lockfile_row(requests->fencing, key);
+    return lockfile.lifetime_ms + (is_fenced ? LIMIT_LOCKFILE_WAIT_MS : 0);
 }
 
 /* Lets a request wait beyond its timeout if the removal of a lockfile may depend on it. Many
- * programs compare, touch or rename their lockfile before they remove it. If that step failed
- * during a short network partition, the lockfile would stay forever. */
+ * programs compare their lockfile before they remove it. If that step failed during a short network
+ * partition, the lockfile would stay forever. A touch or a rename must not wait in this way,
+ * because the kernel would hold up the removals of other programs behind it. */
 bool lockfiles_keep_waiting(struct requests *requests, const struct node_request *request,
                             uint64_t waited_ms)
 {
@@ -189,7 +156,6 @@ bool lockfiles_keep_waiting(struct requests *requests, const struct node_request
     if (kernel_ms && total_ms > kernel_ms)
         return false;
     return lockfiles_completes_new(requests, request) ||
-           touches_paused_lockfile(requests, request) ||
            (total_ms < LIMIT_LOCKFILE_WAIT_MS &&
             outlasts_timeout(requests, lifetime_at_stake(requests, request)));
 }

@@ -205,22 +205,8 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
 static bool if_new_lockfile_waits(const struct requests *requests,
                                   const struct node_request *request)
 {
-    return session_is_stalled(requests->session) && lockfiles_completes_new(requests, request);
-}
-
-/* Whether a touch of one of this node's lockfiles must first wait for a quorum, as a read does. If
- * the touch were proposed at once, it would fail when the session ends. It waits if the node has
- * noticed that commits have stalled, and always if the lockfile is both protected and fenced. */
-static bool if_renewal_may_wait(const struct requests *requests, const struct node_request *request)
-{
-    struct own_lockfile lockfile;
-    if (if_new_lockfile_waits(requests, request))
-        return true;
-    return !(request->setattr.valid & NODE_SET_SIZE) &&
-           lockfiles_get_own(requests, local__ordinary_inode(requests, request->inode),
-                             &lockfile) &&
-           (session_is_stalled(requests->session) ||
-            lockfiles_protected_fence(requests, &lockfile));
+    return session_is_stalled(requests->session) && lockfiles_completes_new(requests, request) &&
+           !lockfiles_is_by_contender(requests, request);
 }
 
 static bool unless_for_records(const struct requests *requests, const struct node_request *request)
@@ -238,7 +224,7 @@ static const struct operation operations[] = {
                          .caller = CALLER_GROUPS},
     [NODE_OP_SETATTR] = {.in_lock = {operations__setattr, never},
                          .ordinary = {is_ordinary_setattr, operations__change_ordinary,
-                                      if_renewal_may_wait},
+                                      if_new_lockfile_waits},
                          .caller = CALLER_NAMESPACE},
     [NODE_OP_MKDIR] = {.in_lock = {operations__mkdir, never},
                        .ordinary = {is_ordinary_name, operations__change_ordinary, never},

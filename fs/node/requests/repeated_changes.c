@@ -1,5 +1,5 @@
 /*
- * Repeats a change to one of this node's lockfiles that was proposed just as the quorum was lost.
+ * Repeats a change that completes a new lockfile, if it was proposed just as the quorum was lost.
  *
  * Had the node known of the loss, the request would have waited for a quorum before proposing
  * anything. So the request is rebuilt from its command, and waits now. The first command may still
@@ -59,21 +59,11 @@ static bool rebuild_arguments(const struct requests *requests, const struct comm
     }
 }
 
-/* Whether the request is a touch (mtime update) of a fenced lockfile on a node that is cut off. */
-static bool touches_fenced(const struct requests *requests, const struct node_request *request)
-{
-    struct own_lockfile lockfile;
-    return request->op == NODE_OP_SETATTR &&
-           (request->setattr.valid & ~(NODE_SET_MTIME | NODE_SET_MTIME_NOW)) == NODE_SET_TIMES &&
-           lockfiles_get_own(requests, tree_ordinary_id(request->inode), &lockfile) &&
-           lockfiles_protected_fence(requests, &lockfile) &&
-           !session_was_heard_within(requests->session, requests->step->config.op_timeout_ms / 2);
-}
-
 bool requests__repeat_change(struct requests *requests, struct request *request)
 {
     struct command command;
-    if (request->written || !inflight__get_change(requests, request, &command))
+    if (request->written || request->is_by_contender ||
+        !inflight__get_change(requests, request, &command))
         return false;
     struct node_request again = {.slot = local__slot_of(requests, request),
                                  .op = request->op,
@@ -86,7 +76,7 @@ bool requests__repeat_change(struct requests *requests, struct request *request)
                                  .handle = command.handle,
                                  .pid_namespace = command.pid_namespace};
     if (!rebuild_arguments(requests, &command, &again) ||
-        !(touches_fenced(requests, &again) || lockfiles_completes_new(requests, &again)) ||
+        !lockfiles_completes_new(requests, &again) ||
         !lockfiles_keep_waiting(requests, &again, requests->step->now_ms - request->asked_ms))
         return false;
     inflight__finish(requests, request);

@@ -508,10 +508,13 @@ static void test_last_step(enum last_step step)
                                        "stat of a lockfile with two links",
                                        "the lookup of a lockfile's new name"};
     uint32_t slot = begin_last_step(step);
+    if (step == TOUCHES || step == RENAMES) {
+        tap_equal(nodes_answer(nodes, N, slot), -ETIMEDOUT, "%s fails at once", what[step]);
+        return;
+    }
     nodes_run(nodes, NODES_TTL_MS);
     nodes_heal(nodes, N);
-    tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), step == RENAMES ? -ENOENT : 0,
-              "%s outlasts a short cut", what[step]);
+    tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), 0, "%s outlasts a short cut", what[step]);
     if (step == COUNTS_LINKS)
         tap_equal(nodes_reply(nodes, N, slot)->attr.nlink, 2, "stat then shows both links");
     slot = begin_last_step(step);

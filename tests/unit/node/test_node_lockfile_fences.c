@@ -337,47 +337,19 @@ static void test_outage(void)
     tap_ok(heal() == FENCE_RUN && exists() && fence()->id, "the holder goes on with its lockfile");
 }
 
-/* A script that fails at its touch would end, and leave its children working. */
-static void test_touch_in_outage(bool has_read_lease, bool ends)
+/* The kernel would hold up every rm in the directory behind a touch that waits. */
+static void test_touch_in_outage(void)
 {
     begin_with_pid();
     const struct node_request touch = {.op = NODE_OP_SETATTR,
                                        .inode = file.inode,
                                        .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
     settle();
-    call_as("job", (struct node_request){.op = NODE_OP_GETATTR, .inode = file.inode});
-    for (uint32_t at = A; at <= N; at++)
-        nodes_cut(nodes, at);
-    if (!has_read_lease)
-        nodes_run(nodes, NODES_TTL_MS * 2 / 3);
-    const uint32_t slot = nodes_ask(nodes, N, touch, HOLDER);
-    tap_equal(nodes_wait(nodes, N, slot, 40000), -EINPROGRESS,
-              "a touch of a fenced lockfile waits beyond the pause");
-    for (uint32_t at = A; ends && at <= N; at++)
-        nodes_heal(nodes, at);
-    tap_equal(nodes_wait(nodes, N, slot, LIMIT_LOCKFILE_WAIT_MS + NODES_OP_TIMEOUT_MS - 40000),
-              ends ? 0 : -ETIMEDOUT, "the touch %s",
-              ends ? "succeeds after the outage" : "fails at the limit");
-}
-
-static void test_touch_of_paused_holder(void)
-{
-    begin_with_pid();
-    const struct node_request touch = {.op = NODE_OP_SETATTR,
-                                       .inode = file.inode,
-                                       .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
-    settle();
-    for (uint32_t at = A; at <= N; at++)
-        nodes_cut(nodes, at);
-    const uint32_t slot = nodes_ask(nodes, N, touch, HOLDER);
-    nodes_run(nodes, LIFETIME_MS);
-    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, true);
-    tap_equal(nodes_wait(nodes, N, slot, 3 * (uint64_t)LIMIT_LOCKFILE_WAIT_MS), -EINPROGRESS,
-              "a touch waits for as long as the holder is paused");
-    for (uint32_t at = A; at <= N; at++)
-        nodes_heal(nodes, at);
-    tap_ok(!nodes_wait(nodes, N, slot, TIMEOUT_MS) && heal() == FENCE_RUN,
-           "the touch succeeds after a long outage, and the holder goes on");
+    nodes_cut(nodes, N);
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, touch, HOLDER), NODES_OP_TIMEOUT_MS + 100),
+              -ETIMEDOUT, "a touch of a fenced lockfile fails at the timeout");
+    tap_equal(nodes_answer(nodes, N, nodes_ask(nodes, N, touch, HOLDER)), -ETIMEDOUT,
+              "the next touch fails at once");
 }
 
 static void test_removals(void)
@@ -937,11 +909,7 @@ int main(void)
     test_cut(take_over, "a live restart");
     test_pid_of_fenced_script();
     test_outage();
-    for (int has_read_lease = 0; has_read_lease < 2; has_read_lease++) {
-        test_touch_in_outage(has_read_lease, true);
-        test_touch_in_outage(has_read_lease, false);
-    }
-    test_touch_of_paused_holder();
+    test_touch_in_outage();
     test_removals();
     test_removal_before_pause();
     test_late_pid(false);
