@@ -255,8 +255,11 @@ static struct handle *given_up_by(const struct requests *requests, const struct 
 static void keep_given_up(struct requests *requests, struct handle *handle,
                           const struct claim_view *view)
 {
-    const struct effect claim = {
-        .kind = CLAIM_FCNTL, .token = view->token, .owner = view->owner, .ttl_ms = view->ttl_ms};
+    const struct effect claim = {.kind = CLAIM_FCNTL,
+                                 .token = view->token,
+                                 .owner = view->owner,
+                                 .ttl_ms = view->ttl_ms,
+                                 .converted = true};
     keep_replacement(requests, handle, &claim, REPLACED_NONE);
 }
 

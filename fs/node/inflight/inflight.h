@@ -149,6 +149,9 @@ bool inflight__table_refuses(const struct requests *requests, const struct handl
 /* Proposes a flock or fcntl request again. The new command is ordered after every CANCEL in
  * flight. */
 void inflight__retry(struct requests *requests, struct request *retried);
+/* Reports success for a flock or fcntl unlock whose UNLOCK is still in flight. On this node the
+ * claims end now, as they would at a close. */
+void inflight__abandon_unlock(struct requests *requests, struct request *request);
 /* Asks the I/O layer to report the exit of `process` if the kernel may never send a FLUSH for this
  * owner's fcntl locks. requests_process_ended() then releases them. */
 void inflight__watch_locker(struct requests *requests, const struct handle *handle, uint64_t owner,

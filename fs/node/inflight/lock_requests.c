@@ -176,19 +176,46 @@ static int acquire_range(struct requests *requests, const struct node_request *r
  * A second UNLOCK that is sent before the first is applied has no reserved space, and neither has
  * an UNLOCK of only parts of claims. These may be refused like any new work. If that happens and no
  * caller is waiting for the result, the claim lasts until its handle is closed.
+ *
+ * While the node is stalled, the caller does not wait for the result, and unlock() answers it.
  */
 static int propose_unlock(struct requests *requests, const struct node_request *request,
                           struct handle *handle, const struct lock_request *asked,
                           struct command *command, bool is_release)
 {
     command->type = COMMAND_UNLOCK;
-    if (request->slot != NODE_NO_SLOT)
+    if (request->slot != NODE_NO_SLOT && !session_is_stalled(requests->session))
         return submit(requests, request, handle, asked, command, is_release);
     const int error =
         inflight__propose_for(requests, REQUESTER_OF(request), command, is_release, true);
     if (error && is_release)
         step_fail(requests->step, "no room in the log for a release");
     return error;
+}
+
+/* Stops reporting the claims that an unlock gives up, because it is answered before its commit.
+ * They would otherwise count as lost when the lease runs out, and the open file would be stale. */
+static void forget_unlocked(struct requests *requests, struct handle *handle,
+                            const struct lock_request *asked)
+{
+    if (asked->kind == CLAIM_FCNTL) {
+        local__forget_unlocked_fcntl(requests, handle->inode, asked->owner, asked->start,
+                                     asked->end);
+    } else if (handle->flock.token && !handle_is_stale(handle)) {
+        local__set_token(requests, handle, &handle->flock.token, 0);
+        local__handle_changed(requests, handle);
+    }
+}
+
+void inflight__abandon_unlock(struct requests *requests, struct request *request)
+{
+    const struct lock_request asked = {.kind =
+                                           request->op == NODE_OP_FLOCK ? CLAIM_FLOCK : CLAIM_FCNTL,
+                                       .owner = request->owner,
+                                       .start = request->range_start,
+                                       .end = request->range_end};
+    forget_unlocked(requests, local__handle(requests, request->handle), &asked);
+    inflight__give_up(requests, request, 0);
 }
 
 static int unlock_flock(struct requests *requests, const struct node_request *request,
@@ -220,6 +247,33 @@ static int unlock_range(struct requests *requests, const struct node_request *re
     return 0;
 }
 
+/* Whether the commands in flight already give up all that an unlock asks for. A program that keeps
+ * trying to lock and unlock during an outage must not fill the node with further ones. */
+static bool is_repeated(const struct requests *requests, const struct handle *handle,
+                        const struct lock_request *asked)
+{
+    if (asked->kind == CLAIM_FLOCK)
+        return !handle->flock.token && handle->commands == handle->flock.unlocks_pending;
+    return !tree_at(&requests->tree, handle->inode)->fcntl_requests &&
+           !local__holds_fcntl_within(requests, handle->inode, asked->owner, asked->start,
+                                      asked->end);
+}
+
+static int unlock(struct requests *requests, const struct node_request *request,
+                  struct handle *handle, const struct lock_request *asked, struct command *command)
+{
+    const bool is_stalled = session_is_stalled(requests->session);
+    int error = 0;
+    if (!is_stalled || !is_repeated(requests, handle, asked))
+        error = asked->kind == CLAIM_FLOCK
+                    ? unlock_flock(requests, request, handle, asked, command)
+                    : unlock_range(requests, request, handle, asked, command);
+    if (error || !is_stalled)
+        return error;
+    forget_unlocked(requests, handle, asked);
+    return local__reply_unlocked(requests, request->slot);
+}
+
 int inflight__lock_file(struct requests *requests, const struct node_request *request,
                         struct handle *handle, const struct lock_request *asked)
 {
@@ -228,9 +282,7 @@ int inflight__lock_file(struct requests *requests, const struct node_request *re
     struct command command = command_of(requests, handle, asked, name);
     command.uid = request->uid;
     if (asked->how == NODE_FLOCK_UNLOCK)
-        return asked->kind == CLAIM_FLOCK
-                   ? unlock_flock(requests, request, handle, asked, &command)
-                   : unlock_range(requests, request, handle, asked, &command);
+        return unlock(requests, request, handle, asked, &command);
     return asked->kind == CLAIM_FLOCK ? acquire_flock(requests, request, handle, asked, &command)
                                       : acquire_range(requests, request, handle, asked, &command);
 }

@@ -152,7 +152,7 @@ void local__renew_fences(struct requests *requests, struct handle *handle)
     if (!handle->flock.unlocks_pending)
         handle->flock.fence = local__fence_claim(requests, handle, handle->flock.token);
     EACH_FCNTL_RECORD (record, requests, handle)
-        if (record->unlock_seq <= session_applied_seq(requests->session))
+        if (!fcntl_record_is_empty(record))
             record->fence = local__fence_claim(requests, handle, record->token);
 }
 

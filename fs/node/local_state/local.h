@@ -322,6 +322,20 @@ uint64_t local__note_lookup(struct requests *requests, const struct node_request
  * sequence of consecutive lookups. */
 void local__end_lookup_sequence(struct requests *requests, const struct node_request *request);
 
+/* fcntl_bytes.c. All ranges include their last byte. */
+/* These give a record all bytes of a range, take all its bytes, and take those of a range. */
+void local__set_fcntl_bytes(struct requests *requests, struct fcntl_record *record, uint64_t start,
+                            uint64_t end);
+void local__clear_fcntl_bytes(struct requests *requests, struct fcntl_record *record);
+void local__cut_fcntl_bytes(struct requests *requests, struct fcntl_record *record, uint64_t start,
+                            uint64_t end);
+/* Advances `byte` to the record's first byte that is not below it. Returns false if none is. */
+bool local__next_fcntl_byte(const struct requests *requests, const struct fcntl_record *record,
+                            uint64_t *byte);
+/* Whether the record has some bytes of a range. */
+bool local__has_fcntl_bytes(const struct requests *requests, const struct fcntl_record *record,
+                            uint64_t start, uint64_t end);
+
 /* ancestors.c */
 /* Returns the calling process (generation 0), its parent (1), and so on, or NULL beyond the last
  * known ancestor. */
@@ -433,14 +447,20 @@ struct fcntl_record *local__fcntl_within(const struct requests *requests, uint32
  * needed because other nodes may apply the UNLOCK before this node does. */
 void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
                               const struct command *unlock);
-/* After an fcntl UNLOCK was refused, restores the fences and the reserved log space of the claims
- * that it would have ended. */
+/* Whether an unlock of this range concerns bytes that the owner has not asked to unlock before. */
+bool local__holds_fcntl_within(const struct requests *requests, uint32_t inode, uint64_t owner,
+                               uint64_t start, uint64_t end);
+/* Drops the records of the claims that an unlock of this range has left without bytes. Call it if
+ * the unlock is answered before its commit. */
+void local__forget_unlocked_fcntl(struct requests *requests, uint32_t inode, uint64_t owner,
+                                  uint64_t start, uint64_t end);
+/* After an fcntl UNLOCK was refused, restores the bytes, the fences and the reserved log space of
+ * the claims that it would have changed. */
 void local__note_unlock_refused(struct requests *requests, const struct command *unlock);
 /* Whether the lock table has ended or revoked a claim that callers still rely on, because the loss
  * has not been reported to them. */
 bool local__has_unreported_loss(const struct requests *requests, const struct handle *handle);
-/* Whether the owner's reported claims still cover every byte that was originally granted with
- * `record`. */
+/* Whether the owner's reported claims still cover every byte of `record` in the lock table. */
 bool local__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record);
 /* Whether the claim in an effect of the lock table is currently reported to the handle's caller. */
 bool local__is_reported(const struct requests *requests, const struct handle *handle,

@@ -277,10 +277,13 @@ struct fcntl_record {
     uint64_t token;
     uint64_t owner;
     uint64_t handle;
-    uint64_t start; /* the bytes that were granted; parts may have been unlocked or converted
-                       since */
+    /* The granted bytes that the owner has not asked to unlock (fcntl_bytes.c). A later claim of
+     * the owner may have taken over some of them. */
+    uint64_t start;
     uint64_t end;
+    struct list holes;
     uint32_t inode;
+    bool is_conversion;  /* the claim has taken over bytes of earlier ones */
     bool unlocking;      /* an UNLOCK of the whole claim is in flight */
     uint64_t cut_seq;    /* the seq of the last UNLOCK of any of the claim's bytes, or 0 */
     uint64_t unlock_seq; /* the seq of the last UNLOCK that may end the whole claim */
@@ -291,6 +294,19 @@ struct fcntl_record {
     struct shared_chain by_owner;
     struct shared_chain by_process;
     struct link in_handle;
+};
+
+/* Whether the owner has asked to unlock all bytes of the claim. */
+static inline bool fcntl_record_is_empty(const struct fcntl_record *record)
+{
+    return record->start > record->end;
+}
+
+/* Bytes in the middle of an fcntl claim that its owner has asked to unlock. */
+struct fcntl_hole {
+    uint64_t start;
+    uint64_t end;
+    struct link in_record;
 };
 
 /* Counts how often one name, or any name in a directory, was opened without O_EXCL in quick
@@ -644,6 +660,7 @@ struct requests {
     struct slab summaries;
     int64_t summaries_heard_ms; /* the start of the lease at the last review */
     struct slab fcntl_records;
+    struct slab fcntl_holes;
     struct index fcntl_by_token;
     struct index fcntl_by_owner;
     struct index fcntl_by_process;

@@ -5,7 +5,6 @@
  */
 #include <assert.h>
 
-#include "fs/base/range_tree.h"
 #include "local.h"
 
 static const size_t in_handle = offsetof(struct fcntl_record, in_handle);
@@ -128,9 +127,9 @@ struct fcntl_record *local__fcntl_within(const struct requests *requests, uint32
 
 bool local__holds_all_bytes(const struct requests *requests, const struct fcntl_record *record)
 {
-    struct held_walk walk = {.next = record->start, .end = record->end};
-    for (uint64_t byte = walk.next; !walk.over; byte = walk.next) {
-        struct held_walk first = {.next = byte, .end = byte};
+    struct held_walk walk = {.end = record->end};
+    while (!walk.over && local__next_fcntl_byte(requests, record, &walk.next)) {
+        struct held_walk first = {.next = walk.next, .end = walk.next};
         if (!next_held(requests, record->inode, record->owner, &first) ||
             !next_held(requests, record->inode, record->owner, &walk))
             return false;
@@ -138,13 +137,34 @@ bool local__holds_all_bytes(const struct requests *requests, const struct fcntl_
     return true;
 }
 
+bool local__holds_fcntl_within(const struct requests *requests, uint32_t inode, uint64_t owner,
+                               uint64_t start, uint64_t end)
+{
+    struct held_walk walk = {.next = start, .end = end};
+    const struct fcntl_record *record;
+    while ((record = next_held(requests, inode, owner, &walk)))
+        if (local__has_fcntl_bytes(requests, record, start, end))
+            return true;
+    return false;
+}
+
+static void cut_record(struct requests *requests, struct fcntl_record *record,
+                       const struct command *unlock)
+{
+    local__cut_fcntl_bytes(requests, record, unlock->claim.range_start, unlock->claim.range_end);
+    if (fcntl_record_is_empty(record))
+        local__leave_fence(requests, local__handle(requests, record->handle), &record->fence);
+}
+
 void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
                               const struct command *unlock)
 {
     assert(unlock->type == COMMAND_UNLOCK && unlock->seq); /* the command has been proposed */
+    const uint64_t owner = unlock->claim.owner;
     struct held_walk walk = {.next = unlock->claim.range_start, .end = unlock->claim.range_end};
     struct fcntl_record *record;
-    while ((record = next_held(requests, inode, unlock->claim.owner, &walk))) {
+    bool was_converted = false;
+    while ((record = next_held(requests, inode, owner, &walk))) {
         if (record->cut_seq == unlock->seq)
             continue; /* another byte range of a claim that was already handled */
         const bool ends_all = unlock->claim.range_start <= walk.claim.range_start &&
@@ -154,8 +174,41 @@ void local__note_fcntl_unlock(struct requests *requests, uint32_t inode,
         if (ends_all || record->cut_seq > session_applied_seq(requests->session))
             record->unlock_seq = unlock->seq;
         if (ends_all)
-            local__leave_fence(requests, local__handle(requests, record->handle), &record->fence);
+            local__clear_fcntl_bytes(requests, record);
+        cut_record(requests, record, unlock);
         record->cut_seq = unlock->seq;
+        was_converted |= record->is_conversion;
+    }
+    /* The lock table does not lead to the older records that had these bytes before. */
+    for (uint32_t slot = 0;
+         was_converted && (slot = local__next_fcntl(requests, inode, owner, slot));)
+        cut_record(requests, slab_at(&requests->fcntl_records, slot), unlock);
+}
+
+static void forget_if_empty(struct requests *requests, const struct fcntl_record *record)
+{
+    struct handle *handle = local__handle(requests, record->handle);
+    if (!fcntl_record_is_empty(record) || handle_is_stale(handle))
+        return;
+    local__forget_fcntl(requests, handle,
+                        fcntl_slot(requests, record->inode, record->owner, record->token));
+    local__handle_changed(requests, handle);
+}
+
+void local__forget_unlocked_fcntl(struct requests *requests, uint32_t inode, uint64_t owner,
+                                  uint64_t start, uint64_t end)
+{
+    struct held_walk walk = {.next = start, .end = end};
+    const struct fcntl_record *record;
+    bool was_converted = false;
+    while ((record = next_held(requests, inode, owner, &walk))) {
+        was_converted |= record->is_conversion;
+        forget_if_empty(requests, record);
+    }
+    for (uint32_t slot = was_converted ? local__next_fcntl(requests, inode, owner, 0) : 0; slot;) {
+        record = slab_at(&requests->fcntl_records, slot);
+        slot = local__next_fcntl(requests, inode, owner, slot);
+        forget_if_empty(requests, record);
     }
 }
 
@@ -166,6 +219,7 @@ void local__note_unlock_refused(struct requests *requests, const struct command 
     struct fcntl_record *record;
     while (handle && (record = next_held(requests, handle->inode, unlock->claim.owner, &walk))) {
         record->unlocking = false;
+        local__set_fcntl_bytes(requests, record, walk.claim.range_start, walk.claim.range_end);
         if (!record->fence)
             record->fence = local__fence_claim(requests, local__handle(requests, record->handle),
                                                record->token);
@@ -178,6 +232,7 @@ void local__forget_fcntl(struct requests *requests, struct handle *handle, uint3
     assert(record->handle == handle->number);
     assert(record->inode == handle->inode && handle->fcntl.records.head);
     local__leave_fence(requests, handle, &record->fence);
+    local__clear_fcntl_bytes(requests, record);
     index_remove(&requests->fcntl_by_token, hash_number(record->token), slot);
     index_remove(&requests->fcntl_by_process, process_hash(record->pid, record->process_start),
                  slot);
@@ -204,6 +259,7 @@ static void remember_fcntl(struct requests *requests, struct handle *handle,
     record->owner = claim->owner;
     record->handle = handle->number;
     record->inode = handle->inode;
+    record->is_conversion = claim->converted;
     record->fence = local__fence_claim(requests, handle, claim->token);
     record->start = 0;
     record->end = UINT64_MAX;
@@ -292,7 +348,7 @@ bool local__knew_replaced(const struct requests *requests, const struct handle *
     for (uint32_t slot = 0; (slot = local__next_fcntl(requests, handle->inode, owner, slot));) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (record->token >= view.since &&
-            ranges_overlap(record->start, record->end, view.range_start, view.range_end))
+            local__has_fcntl_bytes(requests, record, view.range_start, view.range_end))
             return true;
     }
     return false;

@@ -13,7 +13,6 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "fs/base/range_tree.h"
 #include "requests_internal.h"
 
 static const size_t in_list = offsetof(struct request, in_list);
@@ -180,11 +179,13 @@ static bool is_superseded(const struct requests *requests, const struct fcntl_re
         return false;
     if (has_kept(requests, record))
         return true;
-    for (uint64_t next = record->start;
+    for (uint64_t next = 0;
+         local__next_fcntl_byte(requests, record, &next) &&
          lock_table_next_held(requests->table, requests->step->config.id, record->owner,
                               inode->lock, name, next, record->end, &claim, &last);
          next = last + 1) {
-        if (claim.token > known && claim.since <= record->token)
+        if (claim.token > known && claim.since <= record->token &&
+            local__has_fcntl_bytes(requests, record, claim.range_start, last))
             return true;
         if (last >= record->end)
             break;
@@ -192,18 +193,23 @@ static bool is_superseded(const struct requests *requests, const struct fcntl_re
     return false;
 }
 
-/* Drops the missing fcntl claims that overlap an unlock, unless end_superseded() will do that. */
+/* Drops the missing fcntl claims that an unlock has ended, unless end_superseded() will do that. If
+ * the owner has lost bytes that it has not unlocked, the claim was taken away, and is left to
+ * check_handles(). */
 static void end_unlocked(struct requests *requests, const struct command *unlock, uint64_t known)
 {
     /* The UNLOCK for a close names no handle. */
     const uint32_t inode = tree_find_name(&requests->tree, unlock->lock, unlock->name);
     const uint64_t owner = unlock->claim.owner;
     for (uint32_t slot = local__next_fcntl(requests, inode, owner, 0); slot;) {
-        const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+        struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         slot = local__next_fcntl(requests, inode, owner, slot);
-        if (ranges_overlap(record->start, record->end, unlock->claim.range_start,
-                           unlock->claim.range_end) &&
-            !is_superseded(requests, record, known))
+        if (!is_missing(requests, record->token))
+            continue;
+        /* The claim may have been reported only after the unlock was proposed. */
+        local__cut_fcntl_bytes(requests, record, unlock->claim.range_start,
+                               unlock->claim.range_end);
+        if (fcntl_record_is_empty(record) && !is_superseded(requests, record, known))
             end(requests, local__handle(requests, record->handle), CLAIM_FCNTL, record->token,
                 owner, CAUSE_RELEASED, INITIATOR_UNKNOWN);
     }
@@ -248,7 +254,7 @@ static void end_by(struct requests *requests, const struct command *command,
     /* Ignore a refused UNLINK. If its claim is gone, a later command has ended it. */
     if (command->type == COMMAND_UNLINK && !result->error)
         end_unlinked(requests, command);
-    if (unlocks && command->claim.kind == CLAIM_FCNTL)
+    if (unlocks && command->claim.kind == CLAIM_FCNTL && !result->error)
         end_unlocked(requests, command, known);
     if (!handle || !(unlocks || command->type == COMMAND_ACQUIRE) || result->already_held)
         return;

@@ -23,6 +23,7 @@ static void lay_out_local(struct requests *requests, struct arena *arena,
     event_ring_layout(&requests->events, arena);
     slab_layout(&requests->slots, arena, sizeof(struct request), limits->requests);
     slab_layout(&requests->fcntl_records, arena, sizeof(struct fcntl_record), limits->handles);
+    slab_layout(&requests->fcntl_holes, arena, sizeof(struct fcntl_hole), limits->handles);
     /* Allocate two process records (claimants) per handle: one for the process that opened the
      * file, and one for the process that locked it. */
     slab_layout(&requests->claimants, arena, sizeof(struct claimant), 2 * limits->handles);
@@ -139,6 +140,7 @@ void requests_init(struct requests *requests, struct step *step, struct lock_tab
     requests->reads->next_round = NODE_NUMBERS_BEGIN;
     requests->generation = NODE_GENERATIONS - 64;
     requests->handles.visits = requests->fcntl_records.visits = &requests->visits;
+    requests->fcntl_holes.visits = &requests->visits;
     requests->slots.visits = requests->inflight->undos.visits = &requests->visits;
     tree_init(&requests->tree, LOCK_TABLE_ROOT);
 }

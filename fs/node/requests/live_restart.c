@@ -51,9 +51,11 @@ enum { MEANING = 2 };
     X(T, in_waits) X(T, in_list)
 #define UNDO(X, T) X(T, incarnation) X(T, seq) X(T, linked) X(T, links)
 #define FCNTL_RECORD(X, T) \
-    X(T, token) X(T, owner) X(T, handle) X(T, start) X(T, end) X(T, inode) X(T, unlocking) \
+    X(T, token) X(T, owner) X(T, handle) X(T, start) X(T, end) X(T, holes) X(T, inode) \
+    X(T, is_conversion) X(T, unlocking) \
     X(T, cut_seq) X(T, unlock_seq) X(T, pid) X(T, fence) X(T, process_start) X(T, by_token) \
     X(T, by_owner) X(T, by_process) X(T, in_handle)
+#define FCNTL_HOLE(X, T) X(T, start) X(T, end) X(T, in_record)
 #define CLAIMANT(X, T) \
     X(T, lock) X(T, start) X(T, pid) X(T, holding) X(T, released) X(T, handles) X(T, by_process) \
     X(T, by_released)
@@ -82,6 +84,7 @@ static void checkpoint_slabs(struct requests *requests, struct checkpoint *check
     SLAB(slots, struct request, REQUEST);
     SLAB(inflight->undos, struct undo, UNDO);
     SLAB(fcntl_records, struct fcntl_record, FCNTL_RECORD);
+    SLAB(fcntl_holes, struct fcntl_hole, FCNTL_HOLE);
     SLAB(claimants, struct claimant, CLAIMANT);
     SLAB(readers, struct reader, READER);
     SLAB(tree.inodes, struct kernel_inode, INODE);

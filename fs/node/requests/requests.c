@@ -156,6 +156,10 @@ static void abandon(struct requests *requests, struct request *request, int erro
         inflight__abandon_unlink(requests, request);
         return;
     }
+    if (request->op == NODE_OP_FLOCK || request->op == NODE_OP_SETLK) {
+        inflight__abandon_unlock(requests, request);
+        return;
+    }
     inflight__undo(requests, request);
     lockfiles_abandon_change(requests, request);
     if (error != -ETIMEDOUT || !requests__repeat_change(requests, request))
@@ -218,17 +222,17 @@ static void time_out(struct requests *requests, struct request *request)
         abandon(requests, request, -ETIMEDOUT);
 }
 
-/* Times out the requests that wait for a quorum when the lease runs low, if a holder on this node
- * may want to release by unlink(2). That holder would otherwise be paused, and later killed, while
- * it waits for a lookup, or for a directory that the kernel has locked for another caller. Requests
- * beyond one step's work keep their normal timeouts. */
+/* Times out the requests that wait for a quorum when the lease runs low, if this node has a
+ * holder. One that wants to release would otherwise be paused, and later killed, while it waits for
+ * its first unlock, for a lookup, or for a directory that the kernel has locked for another caller.
+ * Requests beyond one step's work keep their normal timeouts. */
 static void time_out_early(struct requests *requests)
 {
     const uint32_t last = requests->inflight->deadlines.tail;
     requests->reads->handled_low_ms = session_lease_low_ms(requests->session);
-    if (!lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id,
-                                          LOCK_TABLE_ROOT) &&
-        !requests__is_way_to_claim(requests, LOCK_TABLE_ROOT))
+    if (!session_held_until_ms(requests->session) &&
+        !lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id,
+                                          LOCK_TABLE_ROOT))
         return;
     session_note_stall(requests->session);
     const uint64_t before = local__work(requests);
