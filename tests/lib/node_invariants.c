@@ -167,7 +167,6 @@ static void check_summary(struct audit *audit, uint32_t slot, const struct handl
         return;
     REQUIRE(!handle->commands || summary.flags & SUMMARY_BUSY);
     REQUIRE(!handle_is_lost(handle) || summary.flags & SUMMARY_LOST);
-    REQUIRE(!handle->create.token || summary.flags & SUMMARY_CREATED);
     REQUIRE(!handle->withheld_until_ms ||
             (summary.due_ms && summary.due_ms <= handle->withheld_until_ms));
 }

@@ -474,6 +474,13 @@ bool process_is_being_killed(uint32_t tid)
     return proc_read_status(tid, &status) == 0 && status.is_being_killed;
 }
 
+bool process_is_traced(uint32_t tid)
+{
+    struct proc_status status;
+
+    return tid != 0 && proc_read_status(tid, &status) == 0 && status.tracer != 0;
+}
+
 bool process_is_busy(uint32_t pid)
 {
     struct proc_status status;

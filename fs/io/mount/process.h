@@ -111,6 +111,8 @@ enum process_call process_call_of(uint32_t tid);
 
 /* Whether the thread has a pending signal that will end its process. False if that is unknown. */
 bool process_is_being_killed(uint32_t tid);
+/* Whether a tracer, such as the fencer, has attached to a thread. */
+bool process_is_traced(uint32_t tid);
 
 /* Whether the main thread of a process runs, or waits for a CPU or a disk. */
 bool process_is_busy(uint32_t pid);

@@ -124,8 +124,6 @@ static struct handle_summary summarize(struct requests *requests, struct handle 
         summary.flags |= SUMMARY_BUSY;
     if (handle_is_lost(handle))
         summary.flags |= SUMMARY_LOST;
-    if (handle->create.token)
-        summary.flags |= SUMMARY_CREATED;
     if (!local__handle_holds(handle))
         return summary;
     const uint64_t due_ms = deadline_ms(requests, handle);

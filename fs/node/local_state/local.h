@@ -336,6 +336,17 @@ bool local__next_fcntl_byte(const struct requests *requests, const struct fcntl_
 bool local__has_fcntl_bytes(const struct requests *requests, const struct fcntl_record *record,
                             uint64_t start, uint64_t end);
 
+/* held_files.c */
+/* Whether the lock `lock` is the lock `above`, or lies below it. */
+bool local__is_at_or_below(const struct requests *requests, uint64_t lock, uint64_t above);
+/* Whether the lock or ordinary directory `id` is on the path to a file that has a reported
+ * claim. */
+bool local__leads_to_claim(const struct requests *requests, uint64_t id);
+/* Whether a name has a reported claim that is not lost, and whose lease lasts beyond `at_ms`. With
+ * an `at_ms` of 0, a claim that is in doubt counts too. */
+bool local__held_at(const struct requests *requests, uint64_t lock, struct span name,
+                    uint64_t at_ms);
+
 /* ancestors.c */
 /* Returns the calling process (generation 0), its parent (1), and so on, or NULL beyond the last
  * known ancestor. */

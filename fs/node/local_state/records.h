@@ -254,7 +254,6 @@ enum summary_flag {
     SUMMARY_CHANGED = 1 << 0, /* the handle has changed since its summary was written */
     SUMMARY_BUSY = 1 << 1,    /* it has a command in flight, or waits for a lock */
     SUMMARY_LOST = 1 << 2,    /* it has lost a claim */
-    SUMMARY_CREATED = 1 << 3, /* it holds an O_EXCL claim */
 };
 
 /* What the last review of a handle has found (handle_summaries.c). The summary of several handles
@@ -513,6 +512,7 @@ struct request {
      * when the request arrives. */
     bool acquires;
     uint32_t thread;      /* the calling thread, from arrival to reply; 0 if unknown */
+    bool is_traced;       /* in REQUEST_READING: a copy from the kernel's request */
     bool can_be_undone;   /* the command creates a name that must be removed if the request fails */
     bool is_by_contender; /* the command fills a lockfile that another process holds */
     struct process process;

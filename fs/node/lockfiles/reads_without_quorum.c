@@ -1,6 +1,6 @@
 /*
- * Lets programs remove this node's lockfiles without a quorum, by answering the reads that precede
- * a removal from the local lock table (an exception to promise B6).
+ * Lets programs remove this node's lockfiles and look at the files that they have locked without a
+ * quorum, by answering those reads from the local lock table (an exception to promise B6).
  *
  * No answer may make a program believe that it holds a lockfile which another node may have taken.
  * The content and the true attributes are therefore shown only while the lockfile is protected
@@ -41,11 +41,41 @@ static bool may_be_handed_over(const struct requests *requests, const struct own
            !inflight__is_own_file(requests, inode.lock, inode_lock_name(inode.lock_number, name));
 }
 
-static enum shown shown_of(const struct requests *requests, const struct own_lockfile *lockfile,
-                           uint64_t id)
+/*
+ * Whether a request is a step of stat(2) on a file that a caller on this node has locked. Careful
+ * servers check their lock file in this way, and shut down at the first error. `id` is the result
+ * of subject_of().
+ *
+ * The lease must have been valid when the request arrived, unless its caller is being paused. Such
+ * a caller sees the answer only if the lock turns out to be still its own.
+ */
+static bool looks_at_locked_file(const struct requests *requests,
+                                 const struct node_request *request, uint64_t id)
+{
+    const uint64_t at_ms =
+        request->is_traced ? 0 : local__request_at(requests, request->slot)->asked_ms;
+    const struct kernel_inode *known = local__name_inode(requests, request->inode);
+    char name[INODE_LOCK_NAME_BYTES];
+    struct inode_view file;
+    if ((request->op != NODE_OP_LOOKUP && request->op != NODE_OP_GETATTR) ||
+        request->name.len > LIMIT_NAME_BYTES || !local__may_show_table(requests))
+        return false;
+    if (lock_table_get_inode(requests->table, id, &file))
+        return local__held_at(requests, file.lock, inode_lock_name(file.lock_number, name), at_ms);
+    if (!known || tree_is_control(request->inode) ||
+        local__ordinary_inode(requests, request->inode))
+        return false;
+    return local__held_at(requests, known->lock,
+                          known->parent ? TREE_NAME(&requests->tree, known) : request->name, at_ms);
+}
+
+static enum shown shown_of(const struct requests *requests, const struct node_request *request,
+                           const struct own_lockfile *lockfile, uint64_t id)
 {
     if (inflight__undoes(requests, &lockfile->made_by))
         return SHOWN_NOTHING;
+    if (looks_at_locked_file(requests, request, id))
+        return SHOWN_ALL;
     return lockfile->is_protected && !lockfiles_is_removed(requests, lockfile->name_id) &&
                    !lockfiles__may_have_changed(requests, id) &&
                    !may_be_handed_over(requests, lockfile, id) &&
@@ -79,7 +109,8 @@ static bool outlasts_timeout(const struct requests *requests, uint32_t lifetime_
 
 static bool is_on_path(const struct requests *requests, uint64_t id)
 {
-    return lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id);
+    return lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id) ||
+           (local__may_show_table(requests) && local__leads_to_claim(requests, id));
 }
 
 bool lockfiles_screen_read(struct requests *requests, const struct node_request *request)
@@ -89,7 +120,7 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
     struct own_lockfile lockfile;
     bool is_served;
     if (lockfiles_get_own(requests, id, &lockfile)) {
-        const enum shown shown = shown_of(requests, &lockfile, id);
+        const enum shown shown = shown_of(requests, request, &lockfile, id);
         /* Give fake attributes only for the lockfile itself. A name inside a lockfile directory may
          * identify the holder, so stat(2) must not confirm that the name exists. */
         if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
@@ -106,6 +137,7 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
             is_served = false;
     } else {
         is_served = lockfiles__misses_in_new(requests, request) ||
+                    looks_at_locked_file(requests, request, id) ||
                     ((op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id));
     }
     if (!is_served)
@@ -132,7 +164,7 @@ static uint32_t lifetime_at_stake(const struct requests *requests,
     struct own_lockfile lockfile;
     if (!lockfiles_get_own(requests, id, &lockfile) ||
         lockfiles_is_removed(requests, lockfile.name_id) ||
-        shown_of(requests, &lockfile, id) != SHOWN_NAME)
+        shown_of(requests, request, &lockfile, id) != SHOWN_NAME)
         return 0;
     if (op != NODE_OP_READ && op != NODE_OP_READLINK &&
         !(op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id))))

@@ -163,14 +163,6 @@ static bool is_awaited(const struct requests *requests, uint64_t number)
     return first && first->round <= number;
 }
 
-static bool is_at_or_below(const struct requests *requests, uint64_t lock, uint64_t above)
-{
-    struct lock_view view;
-    while (lock != above && lock_table_get_lock(requests->table, lock, &view) && view.parent)
-        lock = view.parent;
-    return lock == above;
-}
-
 static bool has_loss(const struct requests *requests, const struct handle_summary *summary)
 {
     (void)requests;
@@ -185,51 +177,9 @@ static bool is_way_to_loss(const struct requests *requests, uint64_t above)
                             (slot = local__next_handle_where(requests, has_loss, slot));) {
         const struct handle *handle = local__handle_in(requests, slot);
         if (handle && handle->type == HANDLE_FILE && handle_is_lost(handle) &&
-            is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
+            local__is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
             return true;
     }
-    return false;
-}
-
-/* Whether the handle has an O_EXCL claim for which no UNLINK has been proposed. */
-static bool can_be_unlinked(const struct handle *handle)
-{
-    return handle->type == HANDLE_FILE && handle->create.token && !handle->unlink_seq;
-}
-
-static bool has_created(const struct requests *requests, const struct handle_summary *summary)
-{
-    (void)requests;
-    return summary->flags & SUMMARY_CREATED;
-}
-
-static bool is_way_to_created_file(const struct requests *requests, uint64_t above)
-{
-    for (uint32_t slot = 0; (slot = local__next_handle_where(requests, has_created, slot));) {
-        const struct handle *handle = local__handle_in(requests, slot);
-        if (handle && can_be_unlinked(handle) &&
-            is_at_or_below(requests, tree_at(&requests->tree, handle->inode)->lock, above))
-            return true;
-    }
-    return false;
-}
-
-/* The lock table is searched only for a small lock, because without a quorum it still has all the
- * claims that callers have released or lost. */
-bool requests__is_way_to_claim(const struct requests *requests, uint64_t above)
-{
-    enum { SEARCHED_CLAIMS = 64 };
-    struct claim_view claim = {.token = 0};
-    struct lock_view lock;
-    if (!lock_table_get_lock(requests->table, above, &lock) ||
-        (!lock.locks_count && lock.release == RELEASE_NEVER))
-        return false;
-    if (lock.locks_count || lock.claims_count > SEARCHED_CLAIMS)
-        return is_way_to_created_file(requests, above);
-    while (lock_table_next_claim(requests->table, above, claim.token, &claim))
-        if (claim.kind == CLAIM_CREATE && local__has_claim(requests, &claim) &&
-            can_be_unlinked(local__handle(requests, claim.handle)))
-            return true;
     return false;
 }
 
@@ -239,26 +189,17 @@ static bool leads_to_unlink(enum node_op op)
     return op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR || op == NODE_OP_UNLINK;
 }
 
-/* Whether the request concerns one of this node's O_EXCL claims or a directory on its path, and so
- * may be part of a release by rm(1). The claim itself counts only while its lease is valid. */
-static bool may_release_claim(const struct requests *requests, const struct node_request *request)
+/* Whether the request is the UNLINK of one of this node's O_EXCL claims, whose lease is valid. */
+static bool releases_claim(const struct requests *requests, const struct node_request *request)
 {
-    const struct kernel_inode *inode = local__name_inode(requests, request->inode);
+    const struct kernel_inode *directory = tree_inode(&requests->tree, request->inode);
     struct file_view file;
-    if (!leads_to_unlink(request->op) || !inode || tree_is_control(request->inode) ||
-        request->name.len > LIMIT_NAME_BYTES || !local__may_show_table(requests))
+    if (request->op != NODE_OP_UNLINK || !directory || request->name.len > LIMIT_NAME_BYTES ||
+        !local__may_show_table(requests) ||
+        !local__visible_file(requests, directory->lock, request->name, &file))
         return false;
-    if (!inode->parent && request->op == NODE_OP_GETATTR)
-        return request->inode == NODE_ROOT_INODE ||
-               requests__is_way_to_claim(requests, inode->lock);
-    const struct span name = inode->parent ? TREE_NAME(&requests->tree, inode) : request->name;
-    if (!local__visible_file(requests, inode->lock, name, &file))
-        return request->op == NODE_OP_LOOKUP &&
-               requests__is_way_to_claim(requests,
-                                         lock_table_find(requests->table, inode->lock, name));
     const struct handle *handle = local__own_handle(requests, &file);
-    return handle && can_be_unlinked(handle) &&
-           session_lease_covers(requests->session, handle->ttl_ms);
+    return handle && !handle->unlink_seq && session_lease_covers(requests->session, handle->ttl_ms);
 }
 
 /*
@@ -269,7 +210,8 @@ static bool may_release_claim(const struct requests *requests, const struct node
  * the kernel asks on the way to these files: about the root, that lock and the locks above it.
  * Those answers do not reveal who holds a lock.
  *
- * A holder must also be able to find its O_EXCL claim in order to unlink it (rule C7).
+ * A holder must also be able to unlink its O_EXCL claim (rule C7). lockfiles_screen_read() lets it
+ * find that claim.
  *
  * Other locks are not shown, because mkdir and O_EXCL also look up names, and would turn a stale
  * answer into EEXIST.
@@ -277,7 +219,7 @@ static bool may_release_claim(const struct requests *requests, const struct node
 static bool is_shown_anyway(const struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
-    if (local__reads_records(request) || may_release_claim(requests, request))
+    if (local__reads_records(request) || releases_claim(requests, request))
         return true;
     if (!inode || inode->parent || tree_is_control(request->inode))
         return false;
@@ -381,6 +323,7 @@ static int enqueue(struct requests *requests, const struct node_request *request
                                 .account = request->account,
                                 .acquires = waiting->acquires,
                                 .thread = request->thread,
+                                .is_traced = request->is_traced,
                                 .process = request->process,
                                 .asked_ms = waiting->asked_ms,
                                 .round = requests->reads->next_round,
@@ -446,7 +389,9 @@ static struct node_request load(struct requests *requests, const struct request 
     assert(request->state == REQUEST_READING && request->saved_len <= NODE_SAVED_BYTES);
     chunks_read(&requests->inflight->saved_chunks, request->saved, 0, requests->reads->saved,
                 request->saved_len);
-    return unpack(requests->reads->saved);
+    struct node_request loaded = unpack(requests->reads->saved);
+    loaded.is_traced = request->is_traced;
+    return loaded;
 }
 
 void requests__read_timed_out(struct requests *requests, struct request *request)

@@ -111,9 +111,6 @@ void requests__drop_read(struct requests *requests, struct request *request);
 /* Handles the timeout of a waiting read. The read fails, is answered from local state, or waits for
  * another period. */
 void requests__read_timed_out(struct requests *requests, struct request *request);
-/* Whether an O_EXCL claim that a caller on this node can unlink is in the lock directory `above`,
- * or in a lock below it. */
-bool requests__is_way_to_claim(const struct requests *requests, uint64_t above);
 
 /* repeated_changes.c */
 /* If the request is a change to a lockfile that must not fail in a short network cut, stops waiting

@@ -268,8 +268,8 @@ static void test_locked_by_holder(const char *text, bool closes_first, uint64_t 
     cut(N, 4000);
     if (closes_first)
         nodes_release(nodes, &file);
-    tap_equal(shows_identity(N, inode), *text && !closes_first,
-              "a locked lockfile is identified only while it has a PID and the lock is certain");
+    tap_equal(shows_identity(N, inode), !closes_first,
+              "a locked lockfile is identified only while the lock is certain");
     tap_ok(!named(N, NODE_OP_LOOKUP, "held.lock") && !named(N, NODE_OP_UNLINK, "held.lock"),
            "a holder removes a lockfile that it has locked, without a quorum");
     tap_equal(nodes_claims(nodes, A, "l", N), 1, "the removal is answered before the lock expires");
