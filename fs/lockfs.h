@@ -60,7 +60,8 @@
  * is 0, and waits until they have ended. On a lock's `holders` file, it revokes the lock's claim
  * with that token, whichever file the claim is on. Errors:
  * - EPERM: the caller is neither root nor the owner of the lock. The owner of an ordinary file may
- *   revoke their own claims on it by token.
+ *   revoke their own claims on it by token. Only root may revoke a claim whose holder has another
+ *   real user, unless it is a manual claim.
  * - ENODATA: there is no such claim.
  * - EINPROGRESS: the claims are revoked, but a holder's node has not confirmed that in time, so its
  *   claim remains until its TTL has passed.

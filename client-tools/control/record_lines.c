@@ -129,7 +129,7 @@ void record_print_json(struct json *json, const struct fields *fields)
 const char *record_spared_text(const char *cause)
 {
     static const char *const texts[][2] = {
-        {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
+        {"rights", "the holder's user or lockfsd may not signal it"},
         {"shell", "it is an interactive shell or a terminal server"},
         {"system", "it is lockfsd or PID 1"},
         {"hidden", "/proc hides it from lockfsd (hidepid)"},

@@ -117,6 +117,10 @@ static int print_error(const struct breaking *breaking, int error)
         print_message("%s: a lockfile in it is held; break that first", options->path);
     else if (error == -EPERM && options->dead)
         print_message("%s: only root on a voter or a spare may use --dead", options->path);
+    else if (error == -EPERM && geteuid() != 0)
+        print_message("%s: permission denied: only root may break that; the owner of a lock may "
+                      "break only the owner's own processes and manual locks",
+                      options->path);
     else
         print_message("%s: %s", options->path, explain_change(-error));
     return exit_code_of(-error);
@@ -200,6 +204,8 @@ static void print_victim(const struct breaking *breaking, const struct row *row)
 
     if (!row_is_lockfile(row) || row->ended || (row->unfenced && !isatty(STDERR_FILENO)))
         return;
+    if (geteuid() != 0 && !row_is_of_user(row, geteuid())) /* the break will be refused */
+        return;
     row_describe(row, &text);
     print_message(row->unfenced ? "%s: breaking it will not stop %.*s"
                                 : "%s: breaking it will kill %.*s and its descendants",
@@ -239,8 +245,11 @@ static int compare_others_first(const void *a, const void *b)
     const struct row *second = b;
     const uid_t user = geteuid();
     const int by_user = row_is_of_user(first, user) - row_is_of_user(second, user);
+    const int by_kind = row_is_manual(first) - row_is_manual(second);
 
-    return by_user != 0 ? by_user : compare_tokens(&first->token, &second->token);
+    return by_user != 0   ? by_user
+           : by_kind != 0 ? by_kind
+                          : compare_tokens(&first->token, &second->token);
 }
 
 /* Revokes the claim selected by --token. Without that option, revokes all claims and any lockfile

@@ -39,7 +39,7 @@ static const struct {
     {"ended", "would stop nobody: no process of the holder was found"},
     {"shell", "interactive shells and terminal servers, such as tmux, are not stopped"},
     {"system", "lockfsd and PID 1 are never stopped"},
-    {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
+    {"rights", "the holder's user or lockfsd may not signal it"},
     {"private", "applies; root and the holder's user can see whom it would stop"},
     {"hidden", "applies; /proc hides processes of the holder from this user (hidepid)"},
     {"container", "applies; run this in the PID namespace of lockfsd to see whom it would stop"},
@@ -98,10 +98,12 @@ static struct fence fence_of(const struct fields *line)
     struct fence fence = {.kind = (uint32_t)fields_value(line, "type"),
                           .inode = fields_value(line, "inode"),
                           .handle = fields_value(line, "handle"),
-                          .users = {(uint32_t)fields_value(line, "user"),
-                                    (uint32_t)fields_value(line, "owner"),
-                                    (uint32_t)fields_value(line, "daemon")}};
+                          .users.effective = (uint32_t)fields_value(line, "user"),
+                          /* A daemon of an ordinary user is as limited as a break by that user. */
+                          .users.breaker = (uint32_t)fields_value(line, "daemon")};
 
+    if (fields_text(line, "real", NULL) != NULL)
+        fence.users.real_user = (uint32_t)fields_value(line, "real") + 1;
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++) {
         fence.processes[i].pid = (uint32_t)proc_number(&cursor);
         cursor += *cursor == ',';
@@ -130,6 +132,7 @@ struct search {
      * same order. */
     size_t last_holder;
     bool sees_processes;
+    uint32_t daemon; /* the PID of its worker */
     bool daemon_is_root, daemon_lacks_kill;
     struct finder_tree *trees;
     size_t tree_count;
@@ -184,7 +187,7 @@ static void find_jobs(const struct lock_path *lock_path, const struct search *se
 {
     const enum read_rights rights =
         search->daemon_is_root && search->daemon_lacks_kill ? RIGHTS_ROOT_ONLY : RIGHTS_ALL;
-    struct finder *finder = search->tree_count > 0 ? finder_new(rights) : NULL;
+    struct finder *finder = search->tree_count > 0 ? finder_new(rights, search->daemon) : NULL;
     struct sys_statx directory;
 
     if (finder != NULL &&
@@ -228,6 +231,7 @@ void forecast_make(const struct lock_path *lock_path, char *fences, bool is_off,
     }
     struct search search = {.holders = holders,
                             .sees_processes = own.name[0] != '\0' && process_correct_start_times(),
+                            .daemon = (uint32_t)status->pid,
                             .daemon_lacks_kill = strstr(status->fencer, "CAP_KILL") != NULL,
                             .trees = calloc(holders->count, sizeof *search.trees),
                             .files = calloc(count_lines(fences), sizeof *search.files)};

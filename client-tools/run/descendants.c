@@ -212,7 +212,7 @@ static void count_thread(struct threads *threads, uint32_t thread)
     if (error != 0 || status.state == 'Z' || status.state == 'X')
         return;
     const bool is_known = status.tracer != 0 && proc_read_status(status.tracer, &tracer) == 0;
-    const bool is_fencer = is_known && proc_is_lockfsd(tracer.name);
+    const bool is_fencer = is_known && proc_is_fencer(&tracer);
     if (is_known && !is_fencer)
         threads->are_pausable = false;
     if (is_known ? is_fencer && status.state != 'S' : status.state == 't')

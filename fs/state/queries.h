@@ -67,6 +67,7 @@ struct claim_view {
     enum claim_mode claim_mode;
     uint64_t owner; /* the lock owner of an fcntl claim */
     uint32_t uid;
+    uint32_t real_user; /* see real_uid_or() */
     uint32_t ttl_ms;
     uint32_t slot_number; /* the holder's number in a lock with a limit, from 1; 0: none */
     struct process process;

@@ -99,7 +99,7 @@ def not_stopped(node, other):
     f.Job(node, "files/data.lock", "echo fence all >${F%/*}/../.lockfs/settings; mkdir $F; seq 0 1 >$F/list; $WORK")
     t.same(forecast(node, "files/data.lock")["why"], "data", "status says that a lockfile with data stops nobody")
     for why, script in (("manual", "$LOCKFS lock $F --reason test && $WORK"),
-                        ("rights", "mkdir $F; chown %d $F; flock $F/x $WORK" % NOBODY),
+                        ("rights", "exec 9>$F; setpriv --reuid %d flock 9; $WORK" % NOBODY),
                         ("off", "mkdir $F; echo fence off >$F/../.lockfs/settings; flock $F/x $WORK"),
                         ("earlier", "mkdir $F; echo fence off >$F/../.lockfs/settings; exec 9>$F/x; flock 9; "
                                     "echo fence on >$F/../.lockfs/settings; $WORK")):
@@ -109,13 +109,13 @@ def not_stopped(node, other):
     t.ok("[%d]" % job.pid in tool(other, "break", other.path(job.name)),
          "lockfs break names a killed holder although fencing was turned off after the grant")
     node.shared_agent().shell("echo fence on >" + node.path(".lockfs/settings"))
-    t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
+    t.ok("would stop nobody; it spares sh" in tool(node, "status", node.path("rights")),
          "status names the holder that is spared")
-    t.ok(re.search(r"rights: spared flock\[\d+\] on .*may not signal", tool(other, "break", other.path("rights"))),
+    t.ok(re.search(r"rights: spared sh\[\d+\] on .*may not signal", tool(other, "break", other.path("rights"))),
          "lockfs break names a holder that is spared")
-    t.ok(re.search(r"SPARED +rights.*flock.*was not killed", tool(other, "log", other.mount)),
+    t.ok(re.search(r"SPARED +rights.*sh.*was not killed", tool(other, "log", other.mount)),
          "lockfs log names a holder that is spared")
-    t.ok(t.comes_true(lambda: re.search(r"rights/x: spared process \d+ \(flock\).*may not signal", node.log())),
+    t.ok(t.comes_true(lambda: re.search(r"rights: spared process \d+ \(sh\).*may not signal", node.log())),
          "the log names a holder that runs on without its lock")
 
 
@@ -149,15 +149,12 @@ def check_break(node, other):
 
 def make_bystanders(node):
     as_user = "setpriv --reuid %d " % USER
-    node.shared_agent().make_unlimited(node.path("users"))
-    node.shared_agent().chown(node.path("users"), USER, USER)
     return {
         "the calling script": f.Job(node, "called", "flock $F sleep 600 & exec $WORK"),
         "a waiter's script": f.Job(node, "flock", "exec 9>>$F; flock 9 & exec $WORK"),
         "a former holder that waits again": f.Job(node, "again", WAITS_AGAIN),
         "a script that has unlocked": f.Job(node, "unlocked", "exec 9>>$F; flock 9; flock -u 9; $WORK"),
         "root's child of a user's holder": f.Job(node, "files/rights", "$WORK & exec " + as_user + "flock $F sleep 600"),
-        "root's job in a user's lock": f.Job(node, "users/job"),
     }
 
 

@@ -36,6 +36,8 @@ IDIOMS = [
     ("beside-new-directory.lock", PASSES_ON, 'mkdir $L.d; echo $$ >$L; $W'),
     ("once-flocked.lock", PASSES_ON, 'flock $L true; echo $$ >$L; $W'),
     ("container.lock", PASSES_ON, r'''unshare -pf bash -c 'bash -c "echo \$\$ >$L; $W; true"; true' '''),
+    ("effective-user.lock", PASSES_ON,
+     r"""perl -e '$> = 1; open F, ">$ENV{L}" or die; print F "$$\n"; close F or die; $> = 0; system $ENV{W}' """),
     ("guessed/empty.lock", PASSES_ON, '(set -C; : >$L) && $W; true'),
     ("prompt.lock", STAYS, AT_PROMPT % '(set -C; echo $$ >$L) && { $W; rm $L; }'),
     ("script-has-exited.lock", STAYS,

@@ -548,7 +548,7 @@ enum exit_code fencer_run(const char *variable)
         report_by_children((enum report_target)target, REPORT_TEXT);
     process_correct_start_times();
     self.table = fence_table_map(STDIN_FILENO);
-    self.finder = finder_new(RIGHTS_OURS);
+    self.finder = finder_new(RIGHTS_OURS, (uint32_t)getpid());
     if (!self.table || !self.finder) {
         report_error("programs may keep running without their locks: the fencer is out of memory");
         report_finish();

@@ -193,6 +193,7 @@ static bool is_still_there(const struct process_cache *cache, struct process_kno
         return false;
     known->same_names = strcmp(comm, known->comm) == 0 ? known->same_names + !is_busy : 1;
     known->read_ms = now_ms;
+    known->real_user = 0;
     memcpy(known->comm, comm, sizeof comm);
     return true;
 }
@@ -232,6 +233,24 @@ int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t n
     *known = (struct process_known){
         .tid = tid, .pid = pid, .start = ret_process->start, .file = file, .pidfd = -1};
     return 0;
+}
+
+uint32_t process_cache_real_user(struct process_cache *cache, uint32_t tid, uint32_t uid)
+{
+    struct process_known *known = &cache->known[tid % LIMIT_PROCESSES_KNOWN];
+    struct proc_status status;
+
+    if (tid == 0)
+        return 0;
+    if (known->tid == tid && known->real_user != 0 && known->uid == uid)
+        return known->real_user;
+    if (proc_read_status(tid, &status) != 0)
+        return 0;
+    if (known->tid == tid && known->same_names >= LIMIT_BUSY_REQUESTS) {
+        known->uid = uid;
+        known->real_user = status.real + 1;
+    }
+    return status.real + 1;
 }
 
 /* PID namespaces */
@@ -629,11 +648,12 @@ bool process_lineage(const struct node_request *request, const struct node_needs
     if (!read_lineage(request, needs->number, ret_lineage))
         return false;
     struct seen_process named = {.process = ret_lineage->named.process};
-    const struct fence fence = {
-        .kind = FENCE_LOCKFILE,
-        .users = {[FENCE_HOLDER_AT] = request->uid, [FENCE_LOCK_OWNER_AT] = needs->lock_owner}};
-    ret_lineage->is_spared = !ret_lineage->may_signal || !read_holder_status(&named) ||
-                             decide_why_spared(&fence, &named);
+    const struct fence fence = {.kind = FENCE_LOCKFILE};
+    const bool is_read = ret_lineage->may_signal && read_holder_status(&named);
+    ret_lineage->real_user = is_read ? named.real + 1 : 0;
+    ret_lineage->is_spared = !is_read || decide_why_spared(&fence, &named) ||
+                             (named.process.pid != request->process.pid &&
+                              proc_have_same_executable(named.process.pid, (uint32_t)getpid()));
     if (ret_lineage->named.parent == 0)
         ret_lineage->named.parent = named.parent;
     return true;

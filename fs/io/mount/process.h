@@ -41,6 +41,8 @@ struct process_cache {
         char comm[LIMIT_COMM_BYTES + 1];
         uint32_t same_names; /* consecutive reads that returned the same `comm` */
         uint64_t read_ms;    /* when `comm` was last read */
+        /* The real user that went with the effective user `uid` since then, or 0. */
+        uint32_t uid, real_user;
         /* The process's PID namespace. `pid_namespace.pid` is 0 until the namespace has been looked
          * up. */
         struct pid_namespace pid_namespace;
@@ -111,6 +113,9 @@ enum process_call process_call_of(uint32_t tid);
 
 /* Whether the thread has a pending signal that will end its process. False if that is unknown. */
 bool process_is_being_killed(uint32_t tid);
+/* Returns the real UID plus one of a thread whose effective UID is `uid`, or 0 if it is unknown.
+ * Call process_cache_identify() first. For a busy caller, the result may be as old as its name. */
+uint32_t process_cache_real_user(struct process_cache *cache, uint32_t tid, uint32_t uid);
 /* Whether a tracer, such as the fencer, has attached to a thread. */
 bool process_is_traced(uint32_t tid);
 

@@ -16,9 +16,9 @@
 struct tree_key {
     const struct process_tree *before;
     /* Those of the fence's processes that get special treatment: the two that supervise a command,
-     * and terminal servers that have taken the lock themselves. */
+     * and terminal servers or processes of other users that have taken the lock themselves. */
     const struct seen_process *special[LIMIT_HOLDER_PROCESSES];
-    uint32_t users[FENCE_USERS];
+    struct fence_users users;
     uint32_t kind, verdict, stage, is_uncertain, unused;
 };
 
@@ -57,7 +57,7 @@ enum fence_spared decide_why_spared(const struct fence *fence, const struct seen
         return SPARED_SHELL;
     if (process->serves_terminals && !process_is_among(&process->process, fence->processes))
         return SPARED_SHELL;
-    if (process->denies_signals || !facts_may_signal(fence->users, process))
+    if (process->denies_signals || !facts_may_stop(fence, process))
         return SPARED_RIGHTS;
     return SPARED_NOT;
 }
@@ -92,7 +92,7 @@ static void add_relatives(struct builder *builder, struct process_tree *tree,
     if (member.why_spared && member.why_spared != SPARED_RIGHTS)
         return;
     if (builder->member_count >= LIMIT_FINDER_MEMBERS && *other &&
-        memcmp((*other)->users, fence->users, sizeof fence->users) == 0) {
+        memcmp(&(*other)->users, &fence->users, sizeof fence->users) == 0) {
         tree->is_partial = true;
         return;
     }
@@ -152,15 +152,16 @@ static struct tree_key key_of(const struct facts *facts, const struct decision *
 {
     const struct fence *fence = decision->fence;
     struct tree_key key = {.before = decision->before,
+                           .users = fence->users,
                            .kind = fence->kind,
                            .verdict = decision->verdict,
                            .stage = decision->stage,
                            .is_uncertain = decision->is_uncertain};
 
-    memcpy(key.users, fence->users, sizeof key.users);
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++) {
         const struct seen_process *process = facts_process(facts, fence->processes[i]);
-        if (process && (fence->kind == FENCE_COMMAND || process->serves_terminals))
+        if (process && (fence->kind == FENCE_COMMAND || process->serves_terminals ||
+                        !facts_users_may_signal(fence, process)))
             key.special[i] = process;
     }
     return key;

@@ -133,11 +133,23 @@ void facts_add_user(struct facts *facts, uint32_t uid)
         facts->users[facts->user_count++] = uid;
 }
 
-bool facts_may_signal(const uint32_t users[FENCE_USERS], const struct seen_process *process)
+static bool may_signal(uint32_t uid, const struct seen_process *process)
 {
-    for (size_t i = 0; i < FENCE_USERS; i++)
-        if (users[i] && users[i] != process->real && users[i] != process->saved &&
-            users[i] != process->namespace_owner)
-            return false;
-    return true;
+    return !uid || uid == process->real || uid == process->saved || uid == process->namespace_owner;
+}
+
+bool facts_users_may_signal(const struct fence *fence, const struct seen_process *process)
+{
+    return may_signal(fence->users.effective, process) ||
+           may_signal(fence_real_uid(fence), process);
+}
+
+bool facts_may_stop(const struct fence *fence, const struct seen_process *process)
+{
+    const struct process_id taker =
+        fence->processes[fence->kind == FENCE_LOCKFILE ? 0 : FENCE_LOCKER_AT];
+
+    return may_signal(fence->users.breaker, process) &&
+           ((taker.pid == process->process.pid && taker.start == process->process.start) ||
+            facts_users_may_signal(fence, process));
 }

@@ -46,7 +46,7 @@ struct seen_process {
      * its user namespace. */
     uint32_t real, saved, namespace_owner;
     bool is_self;        /* the process that runs the finder */
-    bool is_system;      /* lockfsd, or process 1 */
+    bool is_system;      /* it runs the daemon's executable, or is process 1 */
     bool is_interactive; /* see proc_is_interactive() */
     /* A daemon with the master side of a pseudoterminal, as the servers of tmux and screen are. */
     bool serves_terminals;
@@ -148,7 +148,10 @@ void facts_add_user(struct facts *facts, uint32_t uid);
 /* Returns the index of a user's quotas, which is at most `user_count`. */
 size_t facts_quota_of(const struct facts *facts, uint32_t uid);
 
-/* Whether each of `users` may signal the process. */
-bool facts_may_signal(const uint32_t users[FENCE_USERS], const struct seen_process *process);
+/* Whether the effective or the real user with which a fence's lock was taken may signal the
+ * process. */
+bool facts_users_may_signal(const struct fence *fence, const struct seen_process *process);
+/* Whether the rules of struct fence_users allow the process to be stopped for this fence. */
+bool facts_may_stop(const struct fence *fence, const struct seen_process *process);
 
 #endif

@@ -67,13 +67,14 @@ struct finder {
     size_t count, capacity;
 };
 
-struct finder *finder_new(enum read_rights rights)
+struct finder *finder_new(enum read_rights rights, uint32_t daemon)
 {
     struct finder *finder = calloc(1, sizeof *finder);
 
     if (!finder)
         return NULL;
     finder->reader.rights = rights;
+    finder->reader.daemon = daemon;
     finder->reader.has_kcmp = ability_has_call(SYS_kcmp);
     finder->stopper.reader = &finder->reader;
     finder->stopper.has_ptrace = ability_has_call(SYS_ptrace);
@@ -227,8 +228,10 @@ static bool take_verdict(struct finder *finder, struct finder_tree *request)
 static enum lack lack_of_facts(const struct finder *finder, const struct fence_search *search)
 {
     const struct fence *fence = &search->request->fence;
-    const enum lack lack =
-        read_lack(&finder->reader, fence->users[FENCE_HOLDER_AT], search->since_pass);
+    const enum lack of_effective =
+        read_lack(&finder->reader, fence->users.effective, search->since_pass);
+    const enum lack of_real = read_lack(&finder->reader, fence_real_uid(fence), search->since_pass);
+    const enum lack lack = MAX(of_effective, of_real);
 
     /* The locker of a command is no member of its tree, so nothing else would notice its death. */
     if (fence->kind == FENCE_COMMAND &&
@@ -386,7 +389,7 @@ static bool kill_tree(struct finder *finder, const struct fence_search *search)
     for (uint32_t i = shared->tree.count; i-- > 0;)
         if (is_target(&shared->tree.members[i]))
             shared->is_killed &= kill_process(&finder->stopper, shared->tree.members[i].process,
-                                              search->request->fence.users);
+                                              &search->request->fence);
     return shared->is_killed;
 }
 
@@ -462,7 +465,7 @@ static void add_needs(struct finder *finder, const struct fence_search *search,
 {
     const struct fence *fence = &search->request->fence;
 
-    facts_add_user(&finder->reader.facts, fence->users[FENCE_HOLDER_AT]);
+    facts_add_user(&finder->reader.facts, fence->users.effective);
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
         want_process(finder, fence->processes[i], search->file);
     for (enum fact fact = 0; fact < FACT_KINDS; fact++)

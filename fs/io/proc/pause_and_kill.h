@@ -51,8 +51,9 @@ struct finder_result {
 struct finder;
 
 /* Creates a finder, or returns NULL if memory runs out. Call process_correct_start_times() first.
- * A finder with other rights than RIGHTS_OURS is only for predictions with FENCE_PREPARE. */
-struct finder *finder_new(enum read_rights rights);
+ * A finder with other rights than RIGHTS_OURS is only for predictions with FENCE_PREPARE.
+ * `daemon` is the PID of a process of the daemon, or 0. All that run its executable are spared. */
+struct finder *finder_new(enum read_rights rights, uint32_t daemon);
 /* Frees the finder. Paused processes are not resumed. */
 void finder_free(struct finder *finder);
 

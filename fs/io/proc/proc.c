@@ -509,9 +509,30 @@ const struct dirent *proc_next(DIR *directory, uint32_t *ret_number)
     return NULL;
 }
 
-bool proc_is_lockfsd(const char *name)
+static bool read_executable(uint32_t pid, char ret_path[PATH_MAX])
 {
-    return strncmp(name + (name[0] == '('), "lockfsd", strlen("lockfsd")) == 0;
+    static const char replaced[] = " (deleted)";
+
+    if (pid == 0 || !proc_read_link(pid, "exe", ret_path))
+        return false;
+    const size_t len = strlen(ret_path);
+    if (len >= sizeof replaced && strcmp(ret_path + len - strlen(replaced), replaced) == 0)
+        ret_path[len - strlen(replaced)] = '\0';
+    return true;
+}
+
+bool proc_have_same_executable(uint32_t pid, uint32_t other)
+{
+    char path[PATH_MAX];
+    char others[PATH_MAX];
+
+    return read_executable(other, others) && read_executable(pid, path) &&
+           strcmp(path, others) == 0;
+}
+
+bool proc_is_fencer(const struct proc_status *tracer)
+{
+    return strcmp(tracer->name, "lockfsd") == 0 || strcmp(tracer->name, "(lockfsd)") == 0;
 }
 
 void proc_describe(const struct process *process, char *ret_text, size_t size)

@@ -124,10 +124,13 @@ int proc_read_status(uint32_t tid, struct proc_status *ret_status);
  * namespace. Returns false on failure. */
 bool proc_read_shown_status(uint32_t shown, struct proc_status *ret_status);
 
-/* Whether `name` is the process name of a lockfsd supervisor, worker or fencer, with or without the
- * parentheses that service_name_survivor() adds. A program that fakes such a name only exempts
- * itself from fencing, which it can do anyway with LOCKFS_IOC_ON_LOSS. */
-bool proc_is_lockfsd(const char *name);
+/* Whether two processes run the executable at the same path, even if an upgrade has replaced that
+ * file in between. Returns false if either PID is 0 or may not be examined. */
+bool proc_have_same_executable(uint32_t pid, uint32_t other);
+/* Whether a tracer has exactly the name that a fencer gives itself. Its executable does not tell,
+ * because an ordinary user may not examine that, and the fencer of another mount may have its own.
+ * The answer spares nobody: it only says that the traced process need not be killed at once. */
+bool proc_is_fencer(const struct proc_status *tracer);
 
 /* Writes a text such as "ssh-agent (1234)", in printable ASCII. */
 void proc_describe(const struct process *process, char *ret_text, size_t size);

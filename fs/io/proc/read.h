@@ -40,6 +40,7 @@ struct reader {
     /* Whom the fencer may signal. `lockfs status` predicts what a fencer would do, and cannot find
      * that out by trying. */
     enum read_rights { RIGHTS_OURS, RIGHTS_ALL, RIGHTS_ROOT_ONLY } rights;
+    uint32_t daemon; /* the PID of a process of the daemon, or 0 */
 
     struct facts facts;
     bool is_behind; /* the last pass ran out of time */

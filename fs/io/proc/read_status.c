@@ -62,7 +62,7 @@ static void take_status(enum read_rights rights, const struct proc_status *statu
     process->is_in_exec = status->is_in_exec;
     process->is_on_cpu = status->state == 'R';
     process->is_self = pid == getpid();
-    process->is_system = pid == 1 || proc_is_lockfsd(status->name);
+    process->is_system |= pid == 1;
     if (rights == RIGHTS_OURS)
         process->denies_signals = kill(pid, 0) != 0 && errno == EPERM;
     else
@@ -70,13 +70,15 @@ static void take_status(enum read_rights rights, const struct proc_status *statu
 }
 
 /* Stores the facts that cannot be read while the process is in execve(2). */
-static void take_stat(const struct proc_stat *stat, struct seen_process *process)
+static void take_stat(const struct reader *reader, const struct proc_stat *stat,
+                      struct seen_process *process)
 {
     const uint32_t task = living_thread_of(stat);
 
     process->process = stat->process;
     process->group = stat->group;
     process->reading.task = task;
+    process->is_system = stat->process.pid == 1 || proc_have_same_executable(task, reader->daemon);
     process->namespace_owner = process->real ? read_namespace_owner(task) : 0;
     process->is_interactive = proc_is_interactive(stat);
     /* Examine only the first descriptors, so that no process can delay a pass. */
@@ -106,7 +108,7 @@ static bool update(struct reader *reader, struct seen_process *process)
         process->life = LIFE_ALIVE;
         take_status(reader->rights, &status, process);
         if (!status.is_in_exec)
-            take_stat(&stat, process);
+            take_stat(reader, &stat, process);
     }
     return true;
 }
@@ -118,7 +120,7 @@ bool read_status_now(struct reader *reader, struct seen_process *process)
 
 /* The worker calls this for each PID that is written, so it avoids the two thread switches of
  * reading `stat` unless the process may be a shell. It leaves out the owner of the user namespace,
- * whose read can wait for the process. */
+ * whose read can wait for the process, and leaves the executable to its caller. */
 bool read_holder_status(struct seen_process *process)
 {
     struct proc_status status;

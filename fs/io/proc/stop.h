@@ -18,10 +18,9 @@ struct stopper {
  * the others gets `limit_ms`. Returns whether any still ran. */
 bool stop_processes(struct stopper *stopper, uint64_t limit_ms);
 
-/* Sends SIGKILL, provided that the PID has not been reused and that all of `users` may still signal
- * the process. Returns whether the process will never run again. */
-bool kill_process(struct stopper *stopper, struct seen_process *process,
-                  const uint32_t users[FENCE_USERS]);
+/* Sends SIGKILL, provided that the PID has not been reused and that the fence still allows it
+ * (facts_may_stop()). Returns whether the process will never run again. */
+bool kill_process(struct stopper *stopper, struct seen_process *process, const struct fence *fence);
 
 /* Resumes the processes that may run again, for up to `limit_ms`, and reaps those that have died.
  * Returns after how many milliseconds both this and stop_processes() should be called again, or -1

@@ -94,7 +94,7 @@ static enum hold stop_thread(uint32_t pid, uint32_t tid)
         if (status.state == 'Z' || status.state == 'X')
             return HOLD_STOPPED;
         if (status.tracer && proc_read_status(status.tracer, &status) == 0 &&
-            proc_is_lockfsd(status.name))
+            proc_is_fencer(&status))
             return HOLD_BY_OTHER;
     }
     return HOLD_REFUSED;
@@ -139,17 +139,17 @@ static bool release_threads(uint32_t pid)
 
 /* Processes */
 
-static const uint32_t only_root[FENCE_USERS];
+static const struct fence of_root;
 
 static bool send_signal(struct stopper *stopper, struct seen_process *process,
-                        const uint32_t users[FENCE_USERS], int number)
+                        const struct fence *fence, int number)
 {
     /* Verify the process after pidfd_open(2), so that a process that has reused the PID never gets
      * the signal. */
     const pid_t pid = (pid_t)process->process.pid;
     const int pidfd = sys_pidfd_open(pid, 0);
     const bool is_sent =
-        read_status_now(stopper->reader, process) && facts_may_signal(users, process) &&
+        read_status_now(stopper->reader, process) && facts_may_stop(fence, process) &&
         (pidfd >= 0 ? sys_pidfd_send_signal(pidfd, number) : kill(pid, number)) == 0;
 
     if (pidfd >= 0)
@@ -178,7 +178,7 @@ static enum hold stop_by_signal(struct stopper *stopper, struct seen_process *pr
 {
     const bool had_sigstop = process->stopping.has_sigstop;
 
-    process->stopping.has_sigstop |= send_signal(stopper, process, only_root, SIGSTOP);
+    process->stopping.has_sigstop |= send_signal(stopper, process, &of_root, SIGSTOP);
     return had_sigstop && !process->is_on_cpu ? HOLD_ASLEEP : HOLD_STOPPING;
 }
 
@@ -226,11 +226,10 @@ bool stop_processes(struct stopper *stopper, uint64_t limit_ms)
     return has_new;
 }
 
-bool kill_process(struct stopper *stopper, struct seen_process *process,
-                  const uint32_t users[FENCE_USERS])
+bool kill_process(struct stopper *stopper, struct seen_process *process, const struct fence *fence)
 {
     if (!process->stopping.is_killed)
-        process->stopping.is_killed = send_signal(stopper, process, users, SIGKILL);
+        process->stopping.is_killed = send_signal(stopper, process, fence, SIGKILL);
     return process->stopping.is_killed || process->life != LIFE_ALIVE;
 }
 
@@ -243,7 +242,7 @@ static bool resume_process(void *context, struct seen_process *process)
     const bool is_reused = owner && owner != process && owner->stopping.hold;
 
     if (process->stopping.has_sigstop && !process->stopping.is_killed)
-        send_signal(stopper, process, only_root, SIGCONT);
+        send_signal(stopper, process, &of_root, SIGCONT);
     process->stopping.has_sigstop = false;
     if (process->life == LIFE_ALIVE && !process->stopping.is_killed)
         process->stopped_ms = 0;

@@ -36,15 +36,15 @@ static void add_processes(struct json *json, const struct process_id *ids, size_
 static void add_fence(const struct page *page, struct json *json, uint32_t row, const char *reason)
 {
     const struct fence *fence = row ? &fencing_at(page->requests->fencing, row)->fence : NULL;
-    if (!fence || (page->reader && page->reader != fence->users[FENCE_HOLDER_AT])) {
+    if (!fence || (page->reader && page->reader != fence_real_uid(fence))) {
         json_string(json, "why", fence ? "private" : reason);
         return;
     }
     json_number(json, "type", fence->kind);
     json_number(json, "inode", fence->inode);
     json_number(json, "handle", fence->handle);
-    json_number(json, "user", fence->users[FENCE_HOLDER_AT]);
-    json_number(json, "owner", fence->users[FENCE_LOCK_OWNER_AT]);
+    json_number(json, "user", fence->users.effective);
+    json_number(json, "real", fence_real_uid(fence));
     json_number(json, "daemon", page->requests->step->config.uid);
     add_processes(json, fence->processes, LIMIT_HOLDER_PROCESSES);
 }

@@ -59,9 +59,26 @@ enum { FENCE_CAUSES = FENCE_FENCER_DIED + 1 };
  * survives, the node copies the locker to FENCE_CLOSER_AT. That is the only way to recognize an OFD
  * lock, which belongs to the open file and not to a process. */
 enum { FENCE_OPENER_AT, FENCE_LOCKER_AT, FENCE_CLOSER_AT };
-/* Indexes into `users` of a fence. The owner of a lockfile is included because that user may break
- * it. */
-enum { FENCE_HOLDER_AT, FENCE_LOCK_OWNER_AT, FENCE_FILE_OWNER_AT, FENCE_USERS };
+
+/* The users whose rights limit a process tree. The process that took the lock is stopped whoever it
+ * belongs to. Any other process is stopped if the effective or the real user with which the lock
+ * was taken may signal it. */
+struct fence_users {
+    uint32_t effective;
+    /* If this is not 0, an ordinary user has ordered the kill, and so only processes that this user
+     * may signal are stopped. That applies even to the one that took the lock, which may have
+     * become another user's since then, as by running sudo(8). */
+    uint32_t breaker;
+    /* See real_uid_or(). It is 0 if both users are the same, because the fencer of release 0.12.0
+     * would take it for a further restriction. */
+    uint32_t real_user;
+};
+
+static inline struct fence_users fence_users_of(uint32_t uid, uint32_t real_user)
+{
+    return (struct fence_users){.effective = uid,
+                                .real_user = real_uid_or(real_user, uid) == uid ? 0 : real_user};
+}
 
 struct fence {
     /* Identifies the fence, and is unique until the machine reboots. It is 0 if the row is free. */
@@ -83,15 +100,17 @@ struct fence {
     /* The processes from which the fencer finds the holders, as enum fence_kind describes. An
      * element's pid is 0 if it is unused or unknown. */
     struct process_id processes[LIMIT_HOLDER_PROCESSES];
-    /* The fencer stops only processes that all of these users may signal: the holder's user, and
-     * the users who could cause the loss of the lock. Unused elements are 0, since root may signal
-     * any process. */
-    uint32_t users[FENCE_USERS];
+    struct fence_users users;
     uint32_t account; /* the user whose quota is charged for the reports (rule C17) */
     /* The path of the locked file, for use in messages. It is relative to the mount point, and may
      * be truncated. */
     char path[LIMIT_FENCE_PATH_BYTES];
 };
+
+static inline uint32_t fence_real_uid(const struct fence *fence)
+{
+    return real_uid_or(fence->users.real_user, fence->users.effective);
+}
 
 /* A file that is open on this node, with or without a claim. The kernel does not reveal which
  * descriptor belongs to which FUSE handle, so the fencer needs these records to distinguish holders
@@ -131,7 +150,7 @@ const char *fence_cause_text(enum fence_cause cause);
 /* Why the fencer left a process running. The numeric values are stored in the history. */
 enum fence_spared {
     SPARED_NOT = 0,
-    SPARED_RIGHTS,    /* one of the fence's users may not signal the process */
+    SPARED_RIGHTS,    /* see struct fence_users */
     SPARED_SHELL,     /* an interactive shell, or a terminal server such as tmux */
     SPARED_SYSTEM,    /* lockfsd, or process 1 */
     SPARED_HIDDEN,    /* /proc does not show the process */

@@ -57,8 +57,7 @@ static const struct {
     const char *text;
 } sparings[] = {
     [SPARED_NOT] = {"unknown", "the reason is not known"},
-    [SPARED_RIGHTS] = {"rights",
-                       "the holder's user, the owner of the lock or lockfsd may not signal it"},
+    [SPARED_RIGHTS] = {"rights", "the holder's user or lockfsd may not signal it"},
     [SPARED_SHELL] = {"shell", "fencing does not stop an interactive shell or a terminal server"},
     [SPARED_SYSTEM] = {"system", "fencing never stops lockfsd or process 1"},
     [SPARED_HIDDEN] = {"hidden", "/proc hides it from lockfsd (hidepid)"},

@@ -225,24 +225,12 @@ void fencing__set_state(struct fencing *fencing, uint32_t row, enum fence_state 
     track(fencing, row);
 }
 
-void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid)
+void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause, uint32_t breaker)
 {
     struct fence_record *record = fencing__at(fencing, row);
-    assert(record->uses && record->fence.kind == FENCE_LOCKFILE);
-    if (record->state < HOLDER_KILLING)
-        record->fence.users[FENCE_FILE_OWNER_AT] = uid;
-}
-
-void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause)
-{
-    struct fence_record *record = fencing__at(fencing, row);
-    struct lock_view lock;
     if (record->state >= HOLDER_KILLING)
         return;
-    /* Record the lock's current owner, who may have changed and may have caused the loss. The
-     * fencer kills only processes that this user may signal. */
-    if (lock_table_get_lock(fencing->table, record->fence.lock, &lock) && lock.uid)
-        record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
+    record->fence.users.breaker = breaker;
     record->fence.cause = cause;
     fencing__set_state(fencing, row, HOLDER_KILLING);
     publish(fencing, row);
@@ -270,6 +258,9 @@ void fencing_republish(struct fencing *fencing)
 {
     fencing->live_lockfiles = 0;
     EACH_SLOT (row, &fencing->records) {
+        struct fence *fence = &fencing__at(fencing, row)->fence;
+        if (!fence->cause) /* release 0.12.0 has put the owner of the lock there */
+            fence->users.breaker = 0;
         fencing->live_lockfiles += fencing_is_live_lockfile(fencing__at(fencing, row));
         publish(fencing, row);
     }

@@ -117,11 +117,9 @@ void fencing_republish(struct fencing *fencing);
  * - shortly after now if the fencer has yet to report the pause;
  * - 0 if the holder cannot be paused or is being killed. */
 uint64_t fencing_grace_until_ms(struct fencing *fencing, uint32_t row);
-/* Records which user has broken a lockfile, so that the fencer spares the processes that this user
- * may not signal. Call it before ordering the kill of the holder. */
-void fencing_set_breaker(struct fencing *fencing, uint32_t row, uint32_t uid);
-/* Orders the fencer to kill the fence's process tree, unless that was ordered before. */
-void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause);
+/* Orders the fencer to kill the fence's process tree, unless that was ordered before. `breaker` is
+ * the user who has caused this with `lockfs break`, or 0. */
+void fencing_kill(struct fencing *fencing, uint32_t row, enum fence_cause cause, uint32_t breaker);
 /* Records a report from the fencer, and updates the state of the fence in `report->row`. Returns
  * true if this is the first report that the holder was killed, and a claim or a lockfile still uses
  * the fence. The caller must then deal with that claim or lockfile. */

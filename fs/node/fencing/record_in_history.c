@@ -212,7 +212,7 @@ static int propose(struct fencing *fencing, struct fence_note *note)
     struct command command = {
         .type = COMMAND_FENCED,
         .account = note->fence.account,
-        .uid = note->fence.users[FENCE_HOLDER_AT],
+        .uid = note->fence.users.effective,
         .process = note->holder,
         .lock = note->fence.lock,
         .token = note->fence.token,

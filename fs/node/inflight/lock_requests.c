@@ -87,6 +87,7 @@ static int prepare_acquire(struct requests *requests, const struct node_request 
     /* The claim is charged to the request's user, also if the node proposes it as a retry. */
     command->account = request->account;
     command->process = request->process;
+    command->claim.real_user = request->real_user;
     command->claim.wait = asked->wait;
     /* Check for write permission only at the first attempt, because the caller's groups are no
      * longer known during a retry. */
@@ -302,6 +303,7 @@ void inflight__retry(struct requests *requests, struct request *retried)
                                    .op = given_up.op,
                                    .process = given_up.process,
                                    .uid = given_up.uid,
+                                   .real_user = given_up.real_user,
                                    .account = given_up.account,
                                    .inode = given_up.inode,
                                    .handle = given_up.handle};

@@ -71,6 +71,7 @@ int inflight__submit_for(struct requests *requests, struct requester requester,
         .inode = from->inode,
         .handle = handle,
         .uid = from->uid,
+        .real_user = from->real_user,
         .account = from->account,
         .written = from->op == NODE_OP_WRITE && !command_is_for_files(command->type)
                        ? from->write.data.len

@@ -76,26 +76,23 @@ static uint32_t lease_ms_of(const struct requests *requests, const struct handle
 uint32_t local__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token)
 {
     struct claim_view claim;
-    struct lock_view lock;
     char shown[LIMIT_PATH_BYTES];
     if (local__fence_exemption(requests, handle) ||
-        !lock_table_find_token(requests->table, token, &claim) ||
-        !lock_table_get_lock(requests->table, claim.lock, &lock))
+        !lock_table_find_token(requests->table, token, &claim))
         return 0;
     const struct span name = {claim.name, claim.name_len};
-    struct fence fence = {
-        .kind = handle->on_loss.guards_command ? FENCE_COMMAND
-                : claim.kind == CLAIM_FCNTL    ? FENCE_LOCKER
-                                               : FENCE_OPEN_FILE,
-        .lease_ms = lease_ms_of(requests, handle),
-        .lock = claim.lock,
-        .inode = ino_of(requests, handle, name),
-        .handle = handle->number,
-        .token = token,
-        .account = handle->account,
-        .processes = {[FENCE_OPENER_AT] = process_id_of(&handle->opener),
-                      [FENCE_LOCKER_AT] = process_id_of(&claim.process)},
-        .users = {[FENCE_HOLDER_AT] = claim.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
+    struct fence fence = {.kind = handle->on_loss.guards_command ? FENCE_COMMAND
+                                  : claim.kind == CLAIM_FCNTL    ? FENCE_LOCKER
+                                                                 : FENCE_OPEN_FILE,
+                          .lease_ms = lease_ms_of(requests, handle),
+                          .lock = claim.lock,
+                          .inode = ino_of(requests, handle, name),
+                          .handle = handle->number,
+                          .token = token,
+                          .account = handle->account,
+                          .processes = {[FENCE_OPENER_AT] = process_id_of(&handle->opener),
+                                        [FENCE_LOCKER_AT] = process_id_of(&claim.process)},
+                          .users = fence_users_of(claim.uid, claim.real_user)};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
     lock_table_add_lock_path(requests->table, claim.lock, &path);
@@ -161,7 +158,7 @@ bool local__kill_holders(struct requests *requests, struct handle *handle, enum 
     struct fence_walk walk = {0};
     bool is_killing = false;
     for (const uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));) {
-        fencing_kill(requests->fencing, *row, cause);
+        fencing_kill(requests->fencing, *row, cause, handle->breaker);
         is_killing |= fencing_at(requests->fencing, *row)->state == HOLDER_KILLING;
     }
     local__review_handle(requests, handle);

@@ -224,6 +224,7 @@ struct handle {
     /* If this is not 0, the caller has been notified of a loss, but the claims are withheld from
      * other holders until this time at the latest, because the old holder may still be running. */
     uint64_t withheld_until_ms;
+    uint32_t breaker;          /* the user who has revoked the claims with `lockfs break`, or 0 */
     struct handle_role listed; /* how the last local__handle_changed() indexed the handle */
     struct {
         struct link as[HANDLE_USERS];
@@ -512,6 +513,7 @@ struct request {
      * when the request arrives. */
     bool acquires;
     uint32_t thread;      /* the calling thread, from arrival to reply; 0 if unknown */
+    uint32_t real_user;   /* the caller's real user; see real_uid_or() */
     bool is_traced;       /* in REQUEST_READING: a copy from the kernel's request */
     bool can_be_undone;   /* the command creates a name that must be removed if the request fails */
     bool is_by_contender; /* the command fills a lockfile that another process holds */

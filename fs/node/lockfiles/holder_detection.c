@@ -45,7 +45,6 @@ struct change {
     struct holder_view present; /* the running holder on this node, if any */
     uint64_t file;              /* the inode that is written, linked or renamed */
     uint64_t directory;         /* the directory in which the lockfile is */
-    uint32_t lock_owner;        /* the owner of its directory for files */
     struct found_pid pid;       /* points into `buffer` or into the request */
     char buffer[LIMIT_LOCKFILE_BYTES];
 };
@@ -124,11 +123,8 @@ static bool examine(const struct requests *requests, const struct node_request *
     if (!change->fills && syntax == PID_NOWHERE)
         return false;
     struct inode_view inode = {.id = 0};
-    struct lock_view lock = {.uid = 0};
     lock_table_get_inode(table, id, &inode);
-    lock_table_get_lock(table, inode.lock, &lock);
     change->directory = request->op == NODE_OP_WRITE ? inode.parent : id;
-    change->lock_owner = lock.uid;
     const struct span content = content_after(requests, request, change);
     const uint32_t expected = request->lineage ? request->lineage->number : request->process.pid;
     change->pid = lockfile_find_pid(content, syntax, expected);
@@ -152,7 +148,7 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
         return;
     needs->lineage = needs->pid_namespace = true;
     needs->number = change.pid.number;
-    needs->lock_owner = change.lock_owner;
+    needs->real_user = change.creates;
     needs->host_names = change.pid.host.len;
     /* The creator of a lockfile holds it even under a claim. */
     const bool completes = request->op == NODE_OP_WRITE && change.present.has_lockfile &&
@@ -297,6 +293,7 @@ static bool names_process(const struct requests *requests, const struct lineage 
 static void presume(const struct node_request *request, struct holder_verdict *verdict)
 {
     const struct lineage *lineage = request->lineage;
+    verdict->real_user = request->real_user;
     for (size_t i = 0; i < lineage->count; i++) {
         const struct relative *relative = &lineage->ancestors[i];
         if (i && relative->is_interactive)
@@ -364,6 +361,7 @@ struct holder_verdict lockfiles_judge_holder(const struct requests *requests,
         return verdict;
     verdict = (struct holder_verdict){.number = lineage->number,
                                       .processes = {process_id_of(named)},
+                                      .real_user = lineage->real_user,
                                       .comm = {named->comm, strlen(named->comm)}};
     verdict.is_stoppable = requests->step->config.has_fencer && !lineage->is_spared &&
                            lock_table_has_format(requests->table, FORMAT_LOCKFILES_STAY);

@@ -20,8 +20,6 @@ static bool is_given_up(const struct requests *requests, const struct fenced_hol
 
 static struct fence fence_of(const struct requests *requests, const struct fenced_holder *holder)
 {
-    struct lock_view lock = {.uid = 0};
-    lock_table_get_lock(requests->table, holder->lock, &lock);
     struct fence fence = {
         .kind = FENCE_LOCKFILE,
         .lease_ms = (uint32_t)session_lease_ms(requests->session, holder->fence.lifetime_ms),
@@ -31,7 +29,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
         .inode = holder->inode,
         .account = holder->account,
         .handle = holder->fence.key,
-        .users = {[FENCE_HOLDER_AT] = holder->fence.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
+        .users = fence_users_of(holder->fence.uid, holder->real_user)};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     memcpy(fence.processes, holder->processes, sizeof fence.processes);
     lock_table_add_lock_path(requests->table, holder->lock, &path);
@@ -58,8 +56,8 @@ static bool awaits_renewal(struct requests *requests)
 static void kill_holder(struct requests *requests, uint32_t row, const struct fenced_holder *holder,
                         enum fence_cause cause)
 {
-    fencing_set_breaker(requests->fencing, row, holder->fence.breaker);
-    fencing_kill(requests->fencing, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
+    fencing_kill(requests->fencing, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause,
+                 holder->fence.breaker);
 }
 
 /* Creates or updates the fence of a lockfile that is held. `row` is 0 if it has no fence yet. */
@@ -270,7 +268,7 @@ void lockfiles_kill_holders(struct requests *requests)
      * sweep. */
     for (uint32_t row = 0; (row = fencing_next_row(requests->fencing, row));)
         if (fencing_is_live_lockfile(fencing_at(requests->fencing, row)))
-            fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS);
+            fencing_kill(requests->fencing, row, FENCE_DAEMON_STOPS, 0);
 }
 
 uint32_t lockfiles_count_fenced(const struct requests *requests)

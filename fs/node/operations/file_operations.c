@@ -119,6 +119,7 @@ int operations__create(struct requests *requests, const struct node_request *req
         .process = request->process,
         .pid_namespace = request->pid_namespace,
         .claim.file_mode = request->mode,
+        .claim.real_user = request->real_user,
         .uid = request->uid,
         .gid = request->gid,
     };
@@ -498,14 +499,15 @@ static bool is_own_claim_on_own_file(const struct requests *requests,
     struct inode_view file;
     return lock->release == RELEASE_NEVER &&
            lock_table_get_claim(requests->table, lock->id, request->force.token, &claim) &&
-           claim.uid == request->uid &&
+           real_uid_or(claim.real_user, claim.uid) == request->uid &&
            lock_table_current_inode(requests->table, (struct span){claim.name, claim.name_len},
                                     &file) &&
            file.uid == request->uid;
 }
 
 /* Whether the caller may break a claim. Root, the daemon's user and the owner of a directory may
- * revoke all claims in that directory. LOCKFS_IOC_DEAD, which declares a node dead, can give a lock
+ * ask for any claim in it, though the lock table refuses those of another user to all but root.
+ * LOCKFS_IOC_DEAD, which declares a node dead, can give a lock
  * two holders, so it is limited to users who may change the cluster's membership. */
 static bool may_force(const struct requests *requests, const struct node_request *request,
                       const struct lock_view *lock)

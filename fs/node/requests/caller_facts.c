@@ -174,9 +174,9 @@ static bool needs_namespace(const struct requests *requests, const struct node_r
 /* Whether the node has a claim, and its lease is so low that the holder may be paused by now. */
 static bool may_be_pausing(const struct requests *requests)
 {
-    return local__summary_of_all(requests).ttl_ms &&
-           (session_is_stalled(requests->session) ||
-            session_lease_low_ms(requests->session) <= requests->step->now_ms);
+    const struct handle_summary all = local__summary_of_all(requests);
+    return all.ttl_ms &&
+           (all.due_ms || session_lease_low_ms(requests->session) <= requests->step->now_ms);
 }
 
 struct node_needs requests_needs_of(const struct requests *requests,
@@ -190,6 +190,9 @@ struct node_needs requests_needs_of(const struct requests *requests,
                   !local__ordinary_inode(requests, request->inode),
         .tracer = (request->op == NODE_OP_LOOKUP || request->op == NODE_OP_GETATTR) &&
                   may_be_pausing(requests),
+        .real_user =
+            node_asks_for_claim(request) &&
+            !(request->op == NODE_OP_CREATE && local__ordinary_inode(requests, request->inode)),
         .slot_for_flush = request->op == NODE_OP_FLUSH && flush_unlocks(requests, request),
     };
     if (request->op == NODE_OP_FLUSH) {

@@ -323,6 +323,7 @@ static int enqueue(struct requests *requests, const struct node_request *request
                                 .account = request->account,
                                 .acquires = waiting->acquires,
                                 .thread = request->thread,
+                                .real_user = request->real_user,
                                 .is_traced = request->is_traced,
                                 .process = request->process,
                                 .asked_ms = waiting->asked_ms,
@@ -390,6 +391,7 @@ static struct node_request load(struct requests *requests, const struct request 
     chunks_read(&requests->inflight->saved_chunks, request->saved, 0, requests->reads->saved,
                 request->saved_len);
     struct node_request loaded = unpack(requests->reads->saved);
+    loaded.real_user = request->real_user;
     loaded.is_traced = request->is_traced;
     return loaded;
 }

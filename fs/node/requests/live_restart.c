@@ -37,14 +37,14 @@ enum { MEANING = 2 };
     X(T, promise.until_ms) X(T, promise.number) X(T, file) X(T, is_writable) \
     X(T, may_claim) X(T, may_write) \
     X(T, recreated) X(T, ttl_ms) X(T, token) X(T, unlink_seq) X(T, path) X(T, locker) \
-    X(T, withheld_until_ms) X(T, listed) X(T, in_claimant) X(T, by_token) X(T, by_name) \
-    X(T, by_path)
+    X(T, withheld_until_ms) X(T, breaker) X(T, listed) X(T, in_claimant) X(T, by_token) \
+    X(T, by_name) X(T, by_path)
 #define REQUEST(X, T) \
     X(T, state) X(T, op) X(T, kind) X(T, seq) X(T, deadline_ms) X(T, inode) X(T, handle) X(T, how) \
     X(T, written) X(T, linked) X(T, target_token) X(T, duration_ms) X(T, owner) X(T, range_start) \
     X(T, range_end) X(T, uid) X(T, account) X(T, bypasses_queue) X(T, acquires) X(T, thread) \
-    X(T, is_traced) X(T, can_be_undone) X(T, is_by_contender) X(T, process) X(T, parent) \
-    X(T, name) X(T, name_len) X(T, round) \
+    X(T, real_user) X(T, is_traced) X(T, can_be_undone) X(T, is_by_contender) X(T, process) \
+    X(T, parent) X(T, name) X(T, name_len) X(T, round) \
     X(T, saved) X(T, saved_len) X(T, followers) X(T, token) X(T, ttl_ms) X(T, claim_kind) \
     X(T, origin) X(T, handle_slot) X(T, is_of_owner) X(T, keeps_leftover) X(T, by_seq) \
     X(T, by_handle) X(T, by_owner) X(T, by_token) X(T, in_deadlines) X(T, blocking) X(T, asked_ms) \

@@ -263,10 +263,12 @@ static void revoked(struct requests *requests, struct handle *handle, const stru
                     const struct initiator *by)
 {
     inflight__revoke_pending_grants(requests, effect->token);
-    if (local__is_reported(requests, handle, effect))
-        inflight__take_claims(requests, handle, NODE_NOTICE_FORCED, by);
-    /* Otherwise there is no holder to notify: the grant was never reported to the caller, or the
-     * caller has already released the claim. */
+    /* There is no holder to notify if the grant was never reported to the caller, or if the caller
+     * has already released the claim. */
+    if (!local__is_reported(requests, handle, effect))
+        return;
+    handle->breaker = by->uid;
+    inflight__take_claims(requests, handle, NODE_NOTICE_FORCED, by);
 }
 
 static void ended(struct command_context *context, struct handle *handle,

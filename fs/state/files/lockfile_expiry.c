@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/wire/format.h"
 #include "lockfile_phases.h"
 
 static void announce_loss(struct applying *applying, uint32_t slot, enum effect_cause cause,
@@ -291,6 +292,19 @@ static void announce_break(struct applying *applying, uint32_t slot)
     applying->sink(applying->context, &effect);
 }
 
+/* Whether a lockfile, or one inside it, has a running holder whose real user is not `uid`. */
+static bool is_held_by_other_user(const struct lock_table *table, uint32_t slot, uint32_t uid)
+{
+    const struct holder *holder = holder_at(table, dentry_at(table, slot)->holder);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    uint32_t in = inode->dentries.head;
+    while (in && !(is_lockfile(table, in) && is_held_by_other_user(table, in, uid)))
+        in = dentry_at(table, in)->siblings.next;
+    return in || (has_living_holder(table, slot) &&
+                  uid != real_uid_or(holder->real_user,
+                                     holder->fence.key ? holder->fence.uid : inode->uid));
+}
+
 int lock_table__break_lockfile(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -302,6 +316,9 @@ int lock_table__break_lockfile(struct applying *applying)
     if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
         !lock_table__is_owner(inode->uid, inode->charged_user.account, command->uid,
                               command->account))
+        return -EPERM;
+    if (command->uid && lock_table_has_format(table, FORMAT_REAL_USERS) &&
+        is_held_by_other_user(table, slot, command->uid))
         return -EPERM;
     if (!must_kill_holder(table, slot) && contains(table, slot, must_kill_holder))
         return -EBUSY;

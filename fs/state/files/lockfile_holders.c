@@ -226,6 +226,8 @@ void lock_table__set_holder(struct applying *applying, uint32_t dentry, struct h
                             .charged_user = old ? holder_at(table, old)->charged_user
                                                 : lock_table__sender(applying)};
     memcpy(holder.processes, verdict->processes, sizeof holder.processes);
+    if (lock_table_has_format(table, FORMAT_REAL_USERS))
+        holder.real_user = verdict->real_user;
     replace(table, old, &holder);
     forget_losses(table, &holder);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
 
 /* Whether a handle has a claim or a waiter on a file other than `file`. */
 static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint64_t handle,
@@ -97,6 +98,9 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
         .opener_pid = command->claim.opener.pid,
         .shows_opener = command->claim.shows_opener,
         .uid = command->uid,
+        .real_user = lock_table_has_format(applying->table, FORMAT_REAL_USERS)
+                         ? command->claim.real_user
+                         : 0,
         .charged_user = lock_table__sender(applying),
         .ttl_ms = command->claim.ttl_ms,
         .ttl_is_chosen =

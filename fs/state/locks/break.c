@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "fs/state/lock_table_internal.h"
+#include "fs/wire/format.h"
 
 /* Revokes a claim and drops the waiters of its handle. Returns false if it was already revoked. */
 static bool revoke(struct applying *applying, uint32_t slot)
@@ -25,6 +26,22 @@ static bool revoke(struct applying *applying, uint32_t slot)
     return true;
 }
 
+/* Whether the command's user may have a claim revoked. Fencing does not let an ordinary user kill
+ * the processes of another, which would therefore run on without their lock. */
+static bool may_revoke(const struct applying *applying, const struct claim *claim)
+{
+    const uint32_t uid = applying->command->uid;
+    return !uid || claim->manual || uid == real_uid_or(claim->real_user, claim->uid) ||
+           !lock_table_has_format(applying->table, FORMAT_REAL_USERS);
+}
+
+/* Whether a FORCE applies to a claim. `named` is the claim with its token, if it has one. */
+static bool is_meant(const struct command *command, const struct claim *named,
+                     const struct claim *claim)
+{
+    return !command->token || (claim->session == named->session && claim->handle == named->handle);
+}
+
 /* Revokes all claims on the command's file or, if a token is given, all claims of the handle that
  * has this token. All claims of a handle are on the same file, so scanning that file finds them. */
 int lock_table__force(struct applying *applying)
@@ -42,10 +59,16 @@ int lock_table__force(struct applying *applying)
 
     const struct claim who = *claim_at(table, only);
     uint32_t next;
+    for (uint32_t slot = file_at(table, file)->claims.head; slot && command->uid; slot = next) {
+        const struct claim *claim = claim_at(table, slot);
+        next = claim->in_file.next;
+        if (is_meant(command, &who, claim) && !may_revoke(applying, claim))
+            return -EPERM;
+    }
     for (uint32_t slot = file_at(table, file)->claims.head; slot; slot = next) {
         const struct claim *claim = claim_at(table, slot);
         next = claim->in_file.next;
-        if (!only || (claim->session == who.session && claim->handle == who.handle))
+        if (is_meant(command, &who, claim))
             applying->result.forced += revoke(applying, slot);
     }
     return 0;

@@ -102,6 +102,7 @@ enum variation {
     WAITER_RANGE,
     WAITER_TTL,
     WAITER_STANDBY,
+    WAITER_REAL_USER,
     WAITER_OWNER,
     DELAY_ENDED,
     DELAY_FILE,
@@ -283,6 +284,7 @@ static void add_fcntl(struct world *world, enum variation v)
     acquire.claim.owner = v == WAITER_OWNER ? 34 : 33;
     acquire.claim.ttl_ms = v == WAITER_TTL ? 20000 : 10000;
     acquire.claim.is_standby = v == WAITER_STANDBY;
+    acquire.claim.real_user = v == WAITER_REAL_USER;
     acquire.claim.wait = true;
     apply(world, acquire);
 }

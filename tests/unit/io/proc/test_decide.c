@@ -30,15 +30,16 @@ enum circumstance {
     MOUNT_ENDED = 1 << 2, /* the daemon has exited */
     SPLIT = 1 << 3,       /* kcmp(2) has failed */
     OF_USER = 1 << 4,     /* the user u has taken the lock */
-    IN_USERS_LOCK = 1 << 5,
+    BROKEN_BY_USER = 1 << 5,
     EARLY = 1 << 6, /* SEARCH_HEIRS instead of SEARCH_HEIRS_DONE */
     WIDE = 1 << 7,
     WIDE_DONE = 1 << 8,
     FCNTL = 1 << 9,
     COMMAND = 1 << 10,
     LOCKFILE = 1 << 11,
-    WAS_PAUSED = 1 << 12,    /* the previous tree has the relative z, and any holder y */
-    WAS_CONFIRMED = 1 << 13, /* as a confirmed member */
+    WAS_PAUSED = 1 << 12,     /* the previous tree has the relative z, and any holder y */
+    WAS_CONFIRMED = 1 << 13,  /* as a confirmed member */
+    REALLY_OF_ROOT = 1 << 14, /* the real user of the locker is root */
 };
 
 struct example {
@@ -108,7 +109,9 @@ static const struct example examples[] = {
     {"i$1 l- a<i1 x<i", "il", 0, "a(i)", "a child of an interactive shell can be a holder itself"},
     {"t%1", "tt", 0, "t", "a terminal server that has taken the lock is stopped"},
     {"a@u1 r<a b<r@u x^r@u", "aa", OF_USER, "ab(r)", "a tree goes on below a process of root"},
-    {"r1", "rr", IN_USERS_LOCK, "(r)", "the owner of a lock cannot have root stopped"},
+    {"r1", "rr", BROKEN_BY_USER, "(r)", "a user who breaks a lock cannot have root stopped"},
+    {"r1 a<r b<r@u", "rr", OF_USER, "(a)br", "the process that took the lock is stopped, whoever owns it"},
+    {"r1 a<r b<r@u", "rr", OF_USER | REALLY_OF_ROOT, "abr", "the real user's rights count for descendants"},
     {"a1 b<a/", "aa", 0, "a(b)", "a process that the fencer may not signal is reported"},
     {"a1 z x<z", "aa", WAS_CONFIRMED, "axz", "a confirmed member stays after its parent has died"},
     {"a1 z x<z", "aa", WAS_PAUSED, "a[z]", "a process that was paused on old facts is not killed"},
@@ -195,7 +198,9 @@ static struct fence fence_of(const struct fence_open_file *file, unsigned is)
         .inode = file->inode,
         .handle = file->handle,
         .processes = {file->opener, file->locker, id_of(is & CLOSED ? file->locker.pid : 0)},
-        .users = {is & OF_USER ? 'u' : 0, is & IN_USERS_LOCK ? 'u' : 0}};
+        .users = {.effective = is & OF_USER ? 'u' : 0,
+                  .breaker = is & BROKEN_BY_USER ? 'u' : 0,
+                  .real_user = is & REALLY_OF_ROOT ? 1 : 0}};
 }
 
 static struct decision question_of(const struct fence *fence, unsigned is)

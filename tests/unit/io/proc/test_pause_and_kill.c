@@ -392,7 +392,7 @@ static void protected_children(void)
     CHILD('i', turns_interactive(); CHILD('j', closes(HOLDER); signal(SIGTSTP, SIG_DFL)));
     CHILD('t', serves_terminal(); CHILD('u', closes(HOLDER)));
     CHILD('B', setsid(); prctl(PR_SET_NAME, "screen"));
-    CHILD('d', prctl(PR_SET_NAME, "lockfsd"));
+    CHILD('D', prctl(PR_SET_NAME, "lockfsd"));
     rest();
 }
 
@@ -433,14 +433,14 @@ static void crowded_terminal_server(void)
 
 static void other_users(void)
 {
-    shared->fence.users[FENCE_HOLDER_AT] = USER;
+    shared->fence.users.effective = USER;
     CHILD('A', setpgid(0, 0); takes(HOLDER); CHILD('r', stay()); CHILD('x', becomes(OTHER_USER));
           CHILD('e', must(seteuid(USER) == 0)); becomes(USER); CHILD('B', stay()));
 }
 
-static void root_in_users_lock(void)
+static void root_broken_by_user(void)
 {
-    shared->fence.users[FENCE_LOCK_OWNER_AT] = USER;
+    shared->fence.users.breaker = USER;
     CHILD('r', takes(HOLDER));
 }
 
@@ -455,7 +455,7 @@ static void user_namespace(void)
     static const char map[] = "0 100000 1";
     char name[PROC_PATH_BYTES];
 
-    shared->fence.users[FENCE_HOLDER_AT] = USER;
+    shared->fence.users.effective = USER;
     if (starts('A')) {
         takes(HOLDER);
         becomes(USER);
@@ -652,7 +652,7 @@ static void test_scenes(void)
     tap_ok(is_fenced(reused_number),
            "process 1 and a process that reuses a holder's number are spared");
     tap_ok(is_fenced(protected_children),
-           "the search ends at an interactive shell, a terminal server and lockfsd");
+           "the search ends at an interactive shell and a terminal server, but not at a name");
     tap_ok(is_fenced(script_with_trap), "a script that ignores SIGTSTP is no interactive shell");
     tap_ok(is_fenced(group_in_substitution),
            "a group leader in a command substitution is no interactive shell");
@@ -662,7 +662,7 @@ static void test_scenes(void)
     tap_ok(is_fenced(command_substitution),
            "a command that inherits an ignored SIGTSTP is no interactive shell");
     tap_ok(is_fenced(other_users), "a process tree has only what its user may signal");
-    tap_ok(is_fenced(root_in_users_lock) &&
+    tap_ok(is_fenced(root_broken_by_user) &&
                finder_result(finder, trees).why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
     tap_ok(is_fenced(container), "the first process of a container can be a holder");
@@ -949,7 +949,7 @@ static void test_two_trees(void)
 
 static void changes_later(void)
 {
-    shared->fence.users[FENCE_HOLDER_AT] = USER;
+    shared->fence.users.effective = USER;
     CHILD('A', takes(HOLDER);
           CHILD('r', must(setresuid(USER, 0, 0) == 0); shared->is_ready['r'] = true;
                 await(&shared->goes_on); becomes(0); shared->is_ready['?'] = true);
@@ -1033,7 +1033,7 @@ static void waits_in_kernel(void)
         return;
     takes(HOLDER);
     if (syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0L, 0L, 0L, 0L) == 0) {
-        prctl(PR_SET_NAME, "lockfsd");
+        serves_terminal(); /* and is therefore spared */
         shared->is_ready['A'] = true;
         await(&shared->goes_on);
         syscall(SYS_exit, 0);
@@ -1109,7 +1109,7 @@ static void test_other_tracers(void)
     tap_ok(tree_is('-'), "a paused process tree dies with its fencer");
 
     set_scene(other_users);
-    trees[0].fence.users[FENCE_HOLDER_AT] = 0;
+    trees[0].fence.users.effective = 0;
     BRIEFLY(becomes(USER); ask(0, FENCE_KILL);
             shared->signals = (int)finder_result(finder, trees).count);
     tap_ok(tree_is('-') && shared->signals == 2,
@@ -1128,7 +1128,7 @@ static void forbid(uint32_t call, uint32_t action)
     set_scene(stay);
     must(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){4, filter}) == 0);
     finder_free(finder);
-    finder = finder_new(RIGHTS_OURS);
+    finder = finder_new(RIGHTS_OURS, 0);
 }
 
 static void test_forbidden_calls(void)
@@ -1178,7 +1178,7 @@ int main(void)
     descend();
     close(creat(path, 0644));
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    finder = finder_new(RIGHTS_OURS);
+    finder = finder_new(RIGHTS_OURS, 0);
     test_scenes();
     test_newcomers();
     test_growth();
