@@ -23,6 +23,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/base/lease_timeline.h"
 #include "fs/io/mount/process.h"
 #include "fs/io/os/clock.h"
 #include "fs/io/os/compat.h"
@@ -291,14 +292,16 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
 
 /* Whether the worker is so far past its watchdog deadline that it should be considered hung. A
  * worker that is running, or waiting for a CPU or a disk, may just be busy, so it is allowed a
- * delay of half the shortest lease (at most LIMIT_HANG_MS). A stopped or sleeping worker is allowed
- * half of that delay. This leaves the rest of the lease for a new worker to take over. */
+ * delay of LEASE_HANG of the shortest lease (at most LIMIT_HANG_MS). A stopped or sleeping worker
+ * is allowed half of that delay. This leaves the rest of the lease for a new worker to take
+ * over. */
 static bool worker_hangs(const struct supervisor *self)
 {
-    const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
+    const int64_t lease_ms = (int64_t)self->record->shortest_lease_ms;
+    const uint64_t busy_ms = (uint64_t)MIN(lease_part_ms(lease_ms, LEASE_HANG), LIMIT_HANG_MS);
 
-    return self->overdue_ms > half_ms ||
-           (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->worker_pid));
+    return self->overdue_ms > busy_ms ||
+           (self->overdue_ms > busy_ms / 2 && !process_is_busy(self->record->worker_pid));
 }
 
 /* Whether to keep waiting for a worker that is slow to apply a log entry. Committed entries are

@@ -4,13 +4,15 @@
  */
 #include "fence.h"
 
+#include "fs/base/lease_timeline.h"
+
 enum fence_verdict fence_verdict(const struct fence *fence, const struct fence_times *times,
                                  int64_t *ret_until_ms)
 {
     const int64_t pause_ms = times->heard_ms + fence->lease_ms - fence->margin_ms;
-    /* Start searching for the holder's processes 2.5 margins before the pause. For a claim, whose
-     * margin is a seventh of its lease, that is halfway through the lease. */
-    const int64_t prepare_ms = pause_ms - (int64_t)fence->margin_ms * 5 / 2;
+    /* Scale the margin, not the lease, because that of a lockfile includes its grace period. */
+    const int64_t prepare_ms =
+        pause_ms - (int64_t)fence->margin_ms * (LEASE_PREPARE - LEASE_PAUSE) / LEASE_PAUSE;
     *ret_until_ms = INT64_MAX;
     if (fence->cause)
         return FENCE_KILL;

@@ -7,6 +7,7 @@
  * *grace period* if its holder is paused or about to be.
  */
 #include "fencing_internal.h"
+#include "fs/base/lease_timeline.h"
 
 /* The deadline for a claim whose holder is paused. It is so far in the future that it is never
  * reached. UINT64_MAX would not do, because that value means "no deadline". With a finite deadline
@@ -83,11 +84,13 @@ bool fencing_take_report(struct fencing *fencing, const struct fence_report *rep
  * fencer may kill on its own. */
 bool fencing_may_kill_be_unreported(const struct fencing *fencing)
 {
+    enum { PARTS = LEASE_WHOLE / LEASE_KILL_POSSIBLE };
     const uint64_t lease_ms = session_shortest_lease_ms(fencing->session);
     const uint32_t period_ms =
         lease_ms < LIMIT_LOCKFILE_GRACE_MS ? (uint32_t)lease_ms : LIMIT_LOCKFILE_GRACE_MS;
-    return fencing->killing || (fencing->records.used &&
-                                !session_was_heard_within(fencing->session, period_ms / 4 * 3));
+    return fencing->killing ||
+           (fencing->records.used &&
+            !session_was_heard_within(fencing->session, period_ms / PARTS * (PARTS - 1)));
 }
 
 struct fencing_counts fencing_counts(const struct fencing *fencing)

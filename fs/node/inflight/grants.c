@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "fs/base/lease_timeline.h"
 #include "inflight.h"
 
 static struct effect claim_of(const struct request *request)
@@ -128,8 +129,7 @@ static bool is_pending(const struct requests *requests, uint64_t token)
  * reported then, because the new holder could not be paused before the lease ends. */
 static bool is_time_to_pause(const struct requests *requests, const struct effect *claim)
 {
-    const uint64_t margin_ms =
-        session_lease_ms(requests->session, claim->ttl_ms) / LIMIT_FENCE_MARGIN_PARTS;
+    const uint64_t margin_ms = lease_margin_ms(session_lease_ms(requests->session, claim->ttl_ms));
     struct claim_view view;
     return requests->step->config.has_fencer &&
            session_lease_left_ms(requests->session, claim->ttl_ms) <= margin_ms &&

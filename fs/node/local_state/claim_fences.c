@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "fs/base/lease_timeline.h"
 #include "local.h"
 
 static uint64_t ino_of(const struct requests *requests, const struct handle *handle,
@@ -94,7 +95,7 @@ uint32_t local__fence_claim(struct requests *requests, const struct handle *hand
                                         [FENCE_LOCKER_AT] = process_id_of(&claim.process)},
                           .users = fence_users_of(claim.uid, claim.real_user)};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
-    fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
+    fence.margin_ms = lease_margin_ms(fence.lease_ms);
     lock_table_add_lock_path(requests->table, claim.lock, &path);
     text_add(&path, lock_table_shown_name(requests->table, name, shown));
     local__review_handle(requests, handle);
@@ -126,7 +127,7 @@ void local__shorten_fences_of(struct requests *requests, struct handle *handle)
     const uint32_t lease_ms = lease_ms_of(requests, handle);
     struct fence_walk walk = {0};
     for (const uint32_t *row; (row = local__next_fence_of(requests, handle, &walk));)
-        fencing_shorten(requests->fencing, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
+        fencing_shorten(requests->fencing, *row, lease_ms, lease_margin_ms(lease_ms));
 }
 
 void local__leave_fence(struct requests *requests, const struct handle *handle, uint32_t *row)

@@ -9,6 +9,7 @@
  */
 #include <errno.h>
 
+#include "fs/base/lease_timeline.h"
 #include "lockfiles_internal.h"
 
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
@@ -23,8 +24,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
     struct fence fence = {
         .kind = FENCE_LOCKFILE,
         .lease_ms = (uint32_t)session_lease_ms(requests->session, holder->fence.lifetime_ms),
-        .margin_ms = (uint32_t)session_lease_ms(requests->session, holder->fence.ttl_ms) /
-                     LIMIT_FENCE_MARGIN_PARTS,
+        .margin_ms = lease_margin_ms(session_lease_ms(requests->session, holder->fence.ttl_ms)),
         .lock = holder->lock,
         .inode = holder->inode,
         .account = holder->account,

@@ -12,6 +12,7 @@
  */
 #include <string.h>
 
+#include "fs/base/lease_timeline.h"
 #include "fs/state/locks/resumable_claims.h"
 #include "session_internal.h"
 
@@ -221,7 +222,8 @@ static uint64_t survey_session(struct session *session, struct tracked_session *
 static uint64_t suspect_after_ms(const struct session *session, uint64_t ttl_ms)
 {
     uint64_t drift = step_max_drift_permille(session->step);
-    return ttl_ms * 2 / 3 * (1000 + drift) / 1000 + step_election_ms(session->step);
+    const uint64_t part_ms = (uint64_t)lease_part_ms((int64_t)ttl_ms, LEASE_SUSPECT);
+    return part_ms * (1000 + drift) / 1000 + step_election_ms(session->step);
 }
 
 /* Returns the time from which the lifetime of a session's lockfiles counts. */

@@ -11,6 +11,7 @@
  */
 #include <string.h>
 
+#include "fs/base/lease_timeline.h"
 #include "session_internal.h"
 
 /* Shortens a TTL by the largest drift, because the leader's clock may be faster than this
@@ -163,7 +164,7 @@ uint64_t session_lease_low_ms(const struct session *session)
         return 0;
     const int64_t lease_ms = (int64_t)session_lease_ms(session, ttl_ms);
     const int64_t low_ms =
-        session_heard_ms(session) + lease_ms - 2 * lease_ms / LIMIT_FENCE_MARGIN_PARTS;
+        session_heard_ms(session) + lease_ms - lease_part_ms(lease_ms, LEASE_LOW);
     return low_ms > 0 ? (uint64_t)low_ms : 1;
 }
 

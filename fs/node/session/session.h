@@ -356,8 +356,8 @@ uint64_t session_live_restart_due_ms(const struct session *session);
 /* The length of the session's lease, or of a held claim's lease if that is shorter. */
 uint64_t session_shortest_lease_ms(const struct session *session);
 /* When the shortest lease of a held claim, or else that of a lockfile, runs low unless it is
- * renewed. Two sevenths of it are left then, and fencing pauses its holder when at most one is
- * left. Returns 0 if there is no lease yet. */
+ * renewed (LEASE_LOW). That is before fencing pauses its holder. Returns 0 if there is no lease
+ * yet. */
 uint64_t session_lease_low_ms(const struct session *session);
 
 /* The cluster time, which is the median of the voters' wall clocks (rule C29) */
