@@ -234,6 +234,12 @@ static void judge_answering_mount(struct judge *judge)
             "%s grants no locks, because this node is being stopped or removed\n"
             "it is waiting for its holders to finish; list them with: lockfs ls %s",
             point, point);
+    else if (facts->status.state == NODE_NO_DESCRIPTORS)
+        add(judge, SEVERITY_FAULT,
+            "%s grants no locks, because lockfsd has run out of file descriptors or memory\n"
+            "check the machine's memory, and raise the daemon's limit of open files (ulimit -n, or "
+            "LimitNOFILE= in its unit)",
+            point);
     else if (facts->status.state == NODE_FAILED)
         add(judge, SEVERITY_FAULT, "lockfsd has failed and is stopping\n" READ_LOG);
     else if (facts->status.state == NODE_QUARANTINED)
@@ -1079,9 +1085,9 @@ static void judge_fence(struct judge *judge)
         return;
     }
     if (strcmp(facts->status.fencer, "none") == 0)
-        add(judge, SEVERITY_WARNING,
-            "fencing is on, but lockfsd could not set it up on this machine, and refuses new "
-            "locks\n" READ_LOG);
+        add(judge, SEVERITY_FAULT,
+            "fencing is on, but lockfsd cannot start its fencer, and refuses new locks\n"
+            "check the machine's memory and the limits of lockfsd; for the reason, see: " READ_LOG);
     judge_fencer(judge, facts->status.fencer);
     if (!sees_all && facts->kernel.is_in_first_namespace)
         add(judge, SEVERITY_WARNING,

@@ -61,8 +61,9 @@ void node_status_parse(const char *text, struct node_status *ret_status)
 {
     *ret_status = (struct node_status){
         .state = choice_of(text, "state",
-                           "serving stalled full disk_full voters_full quarantined draining "
-                           "failed " NO_CLUSTER_STATE " " RETIRED_STATE),
+                           "serving stalled full disk_full voters_full quarantined "
+                           "no_descriptors no_fencer draining failed " NO_CLUSTER_STATE
+                           " " RETIRED_STATE),
         .join = choice_of(text, "join",
                           JOIN_TRYING " " JOIN_REFUSED " " JOIN_UNFINISHED " " JOIN_REPLACING),
         .retirement = retirement_of(text),
@@ -117,6 +118,8 @@ const char *explain_state(enum node_state state)
         [NODE_DISK_FULL] = "this node's disk is full: free up space there",
         [NODE_VOTERS_FULL] = "the disks of too many voters are full: see 'lockfs member'",
         [NODE_QUARANTINED] = "the cluster was restored, and is in quarantine for now",
+        [NODE_NO_DESCRIPTORS] = "lockfsd is out of descriptors or memory: check its 'ulimit -n'",
+        [NODE_NO_FENCER] = "lockfsd cannot start its fencer: check its memory, limits and log",
         [NODE_DRAINING] = "this node is being stopped or removed, and waits for holders",
         [NODE_FAILED] = "lockfsd has failed: see its log",
         [NODE_NO_CLUSTER] = "there is no cluster yet: run 'lockfs init' or 'lockfs join'",

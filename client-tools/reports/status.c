@@ -19,6 +19,7 @@
 struct status_options {
     bool as_json;
     bool verbose;
+    bool is_for_web; /* the page shows the state itself, and takes a failure for no answer */
 };
 
 static const struct option_row option_rows[] = {
@@ -26,6 +27,7 @@ static const struct option_row option_rows[] = {
      SETS_FLAG(struct status_options, verbose)},
     {"json", 0, NULL, "print the lock, or the node's counters, as a JSON object",
      SETS_FLAG(struct status_options, as_json)},
+    {"for-web", 0, NULL, NULL, SETS_FLAG(struct status_options, is_for_web)},
     {0},
 };
 
@@ -296,6 +298,9 @@ int status_main(int argc, char *argv[])
             return print_fatal(EXIT_UNAVAILABLE, RETIRED_FORMAT,
                                retirement_text(status.retirement)->reason,
                                retirement_text(status.retirement)->advice);
+        if ((status.state == NODE_NO_DESCRIPTORS || status.state == NODE_NO_FENCER) &&
+            !options.is_for_web)
+            return print_fatal(EXIT_UNAVAILABLE, "%s", explain_state(status.state));
         if (status.state != NODE_NO_CLUSTER)
             return code;
         return print_fatal(EXIT_UNAVAILABLE, NO_CLUSTER_REASON);

@@ -22,7 +22,7 @@ static const struct {
     const char *name;
     const char *words[WORDS_MAX];
 } commands[SOURCE_COUNT] = {
-    [SOURCE_STATUS] = {"status", {"status", "--json"}},
+    [SOURCE_STATUS] = {"status", {"status", "--json", "--for-web"}},
     [SOURCE_MEMBERS] = {"members", {"member", "--json", "--mount"}},
     [SOURCE_LOCKS] = {"locks", {"ls", "--json"}},
     [SOURCE_JOBS] = {"jobs", {"jobs", "--json", "--for-web", "--mount"}},

@@ -281,6 +281,14 @@ void fencer_link_carry_out(struct fencer_link *self, const struct node_action *a
     }
 }
 
+void fencer_link_ensure_fencer(struct fencer_link *self, uint64_t now_ms)
+{
+    if (!self || now_ms < self->ensure_at_ms || self->watch.table->ended)
+        return;
+    self->ensure_at_ms = now_ms + LIMIT_FENCER_TICK_MS;
+    self->counts->lacks_fencer = !fencer_watch_ensure(&self->watch);
+}
+
 void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lease, uint64_t now_ms)
 {
     if (!self)
@@ -299,10 +307,7 @@ void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lea
                               memory_order_release);
     }
     begin_urgent_save(self);
-    if (now_ms >= self->ensure_at_ms && !table->ended) {
-        self->ensure_at_ms = now_ms + LIMIT_FENCER_TICK_MS;
-        self->counts->lacks_fencer = !fencer_watch_ensure(&self->watch);
-    }
+    fencer_link_ensure_fencer(self, now_ms);
     if (table->rows_end)
         set_timer(self, now_ms);
 }

@@ -49,6 +49,8 @@ void fencer_link_note_mount(struct fencer_link *self, bool is_new);
 
 /* Performs a node action that changes the table. Must also be called for NODE_ACTION_TOOK_OVER. */
 void fencer_link_carry_out(struct fencer_link *self, const struct node_action *action);
+/* Starts a fencer if none is running, and updates `lacks_fencer`. Every step does this too. */
+void fencer_link_ensure_fencer(struct fencer_link *self, uint64_t now_ms);
 /* Publishes the current lease to the fencer, and starts any urgent save. Call this after each
  * node_step(), before its replies are sent. */
 void fencer_link_end_step(struct fencer_link *self, const struct node_lease *lease,

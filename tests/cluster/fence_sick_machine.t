@@ -23,6 +23,10 @@ def can_lock(node):
     return node.shared_agent().shell("flock -n %s true" % node.path("probe")).returncode == 0
 
 
+def lockfs(node, command):
+    return node.shared_agent().code_and_output([t.BUILD + "/lockfs", command, node.mount])
+
+
 def check_without_processes(cluster, node, other, flag):
     c.touch(flag)
     job = f.Job(node, "full")
@@ -38,7 +42,11 @@ def check_without_processes(cluster, node, other, flag):
     t.ok(t.comes_true(lambda: "the fencer cannot be started" in node.log()), "the log says why locks are refused")
     t.ok(node.shared_agent().shell("set -C; echo $$ >%s" % node.path("job.lock")).returncode != 0, "a lockfile is refused too")
     t.same(node.state()["fencer"], "none", "the status shows that the fencer is missing")
+    for command in ("status", "doctor"):
+        code, said = lockfs(node, command)
+        t.same((code, "cannot start its fencer" in said), (69, True), "`lockfs %s` fails without a fencer, and says why" % command)
     os.unlink(flag)
+    t.ok(t.comes_true(lambda: lockfs(node, "status")[0] == 0), "`lockfs status` succeeds again before anybody tries to lock")
     t.ok(t.comes_true(lambda: can_lock(node)), "locks are granted again once the fencer is back")
 
 

@@ -1,10 +1,11 @@
 #!/usr/bin/python3 -B
-"""Tests that a daemon which is short of descriptors grants no lock whose holder it could not fence.
+"""Tests that a daemon which is short of descriptors grants no lock whose holder it could not fence, and says so.
 
 The test lowers RLIMIT_NOFILE of the running worker.
 """
 
 import fcntl
+import http.client
 import os
 import resource
 import subprocess
@@ -74,4 +75,48 @@ def no_descriptors():
     agent.kill()
 
 
-t.main(lambda: t.separately(low_limit, no_descriptors))
+def reports():
+    """Nobody tries to lock here, so the daemon has to notice the shortage and its end by itself."""
+    port = 10000 + os.getpid() % 20000  # below the range of ephemeral ports
+    node = t.Node("--metrics-listen", str(port)).start()
+
+    def lockfs(*words):
+        result = t.run([t.BUILD + "/lockfs", *words, node.mount])
+        t.note(result.stdout + result.stderr)
+        return result.returncode, result.stdout + result.stderr
+
+    def connect():
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+        connection.connect()
+        return connection
+
+    def health(connection):
+        connection.request("GET", "/healthz")
+        answer = connection.getresponse()
+        return answer.status, answer.read().decode()
+
+    def sockets():
+        folder = "/proc/%d/fd/" % node.worker_pid()
+        return {link for fd in os.listdir(folder) if (link := t.outcome(os.readlink, folder + fd)).startswith("socket:")}
+
+    # Without descriptors, the daemon answers only on a connection that it has already accepted.
+    t.wait_until(lambda: "\nlockfs_serving 1\n" in node.cat(".lockfs", "metrics"))
+    before = sockets()
+    accepted = connect()
+    t.wait_until(lambda: sockets() - before)
+    limit_descriptors(node, 3)  # with 0, the HTTP thread could not even call poll(2)
+    code, said = health(accepted)
+    t.same((code, "ulimit -n" in said), (503, True), "without descriptors, /healthz fails and gives the remedy")
+    for words in (["status"], ["status", "--json"], ["doctor"]):
+        code, said = lockfs(*words)
+        t.same((code, "ulimit -n" in said), (69, True), "without descriptors, `lockfs %s` fails and gives the remedy" % " ".join(words))
+    t.same(lockfs("status", "--json", "--for-web")[0], 0, "the web page still gets the status")
+
+    waiting = connect()
+    limit_descriptors(node, 1024)
+    t.ok(t.comes_true(lambda: health(connect())[0] == 200), "/healthz succeeds again when there are descriptors")
+    t.same(lockfs("status")[0], 0, "`lockfs status` succeeds again when there are descriptors")
+    waiting.close()
+
+
+t.main(lambda: t.separately(low_limit, no_descriptors, reports))

@@ -18,6 +18,8 @@ const NODE_STATES = {
   full: "The disk of the leader is full, so no locks are granted.",
   voters_full: "Too many voters have a full disk, so no locks are granted.",
   quarantined: "The cluster was restored, and grants no locks until the old leases have run out.",
+  no_descriptors: "lockfsd has run out of file descriptors or memory, so this node grants no locks.",
+  no_fencer: "lockfsd cannot start its fencer, so this node grants no locks.",
   draining: "This node is being stopped or removed, and grants no new locks.",
   failed: "lockfsd has failed. Its log says why.",
 };

@@ -65,6 +65,14 @@ int process_of_thread(uint32_t tid, uint32_t *ret_pid)
     return error;
 }
 
+bool process_cannot_identify(void)
+{
+    char text[2];
+    const int error = proc_read_file("/proc/self/stat", text, sizeof text);
+
+    return error == -EMFILE || error == -ENFILE || error == -ENOMEM;
+}
+
 bool process_may_keep_open(int file)
 {
     struct rlimit limit;

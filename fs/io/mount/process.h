@@ -21,6 +21,9 @@ int process_identify(uint32_t tid, struct process *ret_process);
  * execve(2). */
 int process_of_thread(uint32_t tid, uint32_t *ret_pid);
 
+/* Whether the daemon lacks the descriptors or the memory to identify any process, even itself. */
+bool process_cannot_identify(void);
+
 /* Whether the daemon can afford to keep a descriptor open for some process. Any user can cause
  * processes to be cached or watched, so half of RLIMIT_NOFILE is reserved for the log, peers and
  * reads of /proc. The kernel always assigns the lowest free descriptor, so the value of `file`

@@ -202,6 +202,10 @@ bool control__disks_stop_commits(const struct requests *requests, enum disk_heal
 bool control__waits_for_room(const struct requests *requests);
 /* Whether a request has timed out, or hanging disks keep a quorum from committing. */
 bool control__is_stalled(const struct requests *requests);
+/* Whether fs/node/requests/unfenceable.c refuses locks that have the cluster's settings, because
+ * the daemon cannot identify callers, or because its fencer is missing. */
+bool control__lacks_descriptors(const struct requests *requests);
+bool control__needs_fencer(const struct requests *requests);
 /* Determines whether a quorum of working voters would remain after the loss of any one zone.
  * Members without a zone count as one zone. `ret_zone` gets the zone with the most working
  * voters. */

@@ -67,6 +67,18 @@ bool control__is_stalled(const struct requests *requests)
     return lacks_answer(requests) || control__disks_stop_commits(requests, DISK_HANGS);
 }
 
+bool control__lacks_descriptors(const struct requests *requests)
+{
+    const struct node_io_counts *io = requests->step->config.io_counts;
+    return io && io->lacks_descriptors;
+}
+
+bool control__needs_fencer(const struct requests *requests)
+{
+    return step_lacks_fencer(requests->step) &&
+           session_settings(requests->session).fence != FENCE_OFF;
+}
+
 enum zone_loss control__weigh_zone_loss(const struct requests *requests,
                                         char ret_zone[LIMIT_ZONE_BYTES + 1])
 {
@@ -135,7 +147,15 @@ const char *requests_problem(const struct requests *requests)
 {
     const char *problem = requests_log_problem(requests);
     const struct lock_table_counts counts = lock_table_get_counts(requests->table);
-    if (!problem && counts.quarantine_ms)
+    if (problem)
+        return problem;
+    if (counts.quarantine_ms)
         return "This cluster was restored, and waits until the claims of the old one have expired.";
-    return problem;
+    if (control__lacks_descriptors(requests))
+        return "lockfsd has run out of file descriptors or memory. Check its limit of open files "
+               "(ulimit -n).";
+    if (control__needs_fencer(requests))
+        return "lockfsd cannot start its fencer. Check the machine's memory, and the limits of "
+               "lockfsd.";
+    return NULL;
 }

@@ -186,6 +186,8 @@ void control__show_status(const struct rendering *file, struct text *text)
              : session_is_full(requests->session)               ? "full"
              : control__disks_stop_commits(requests, DISK_FULL) ? "voters_full"
              : counts.quarantine_ms                             ? "quarantined"
+             : control__lacks_descriptors(requests)             ? "no_descriptors"
+             : control__needs_fencer(requests)                  ? "no_fencer"
                                                                 : "serving");
     if (counts.quarantine_ms)
         add_pair(text, "quarantine_ms", counts.quarantine_ms);

@@ -187,6 +187,8 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_FAULT, "lockfs init");
     prepend(status, "state draining\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "being stopped or removed");
+    prepend(status, "state no_descriptors\n");
+    expect(AREA_MOUNT, SEVERITY_FAULT, "ulimit -n");
     prepend(status, "state failed\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "lockfsd has failed");
     prepend(status, "state quarantined\nquarantine_ms 60000\n");
@@ -364,7 +366,7 @@ static void test_fence(void)
     prepend(settings, "fence all\n");
     expect(AREA_FENCE, SEVERITY_OK, "also for lockfiles without a PID");
     prepend(status, "fencer none\n");
-    expect(AREA_FENCE, SEVERITY_WARNING, "could not set it up");
+    expect(AREA_FENCE, SEVERITY_FAULT, "cannot start its fencer");
     prepend(status, "fencer lacks:ptrace\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "seccomp forbids");
     facts.kernel.ptrace_scope = 3;
@@ -379,7 +381,7 @@ static void test_fence(void)
     expect(AREA_FENCE, SEVERITY_OK, "can pause and kill");
     facts.mount.is_personal = true;
     prepend(status, "fencer none\n");
-    expect(AREA_FENCE, SEVERITY_WARNING, "journalctl -t lockfsd");
+    expect(AREA_FENCE, SEVERITY_FAULT, "journalctl -t lockfsd");
     prepend(status, "fencer lacks:kcmp\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "CONFIG_KCMP");
     prepend(status, "fencer lacks:supervisor\n");

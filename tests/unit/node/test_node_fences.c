@@ -602,6 +602,8 @@ static void test_no_fencer(enum claim_kind kind)
     tap_equal(try_lock(nodes, kind, WAITER), -ENOLCK, "%s is refused without a fencer",
               kinds[kind]);
     tap_ok(nodes_noticed(nodes, N, NODE_NOTICE_NO_FENCER), "the refusal is logged");
+    const char *problem = node_problem(nodes_at(nodes, N)->node);
+    tap_ok(problem && strstr(problem, "fencer"), "/healthz names the missing fencer");
     if (kind == CLAIM_CREATE) {
         nodes_release(nodes, &file);
     } else {
@@ -617,6 +619,7 @@ static void test_no_fencer(enum claim_kind kind)
     nodes_set(nodes, A, ".lockfs", "settings", "fence off\n");
     nodes_run(nodes, 500);
     tap_equal(try_lock(nodes, kind, SHARER), 0, "the lock is free, and granted with fencing off");
+    tap_ok(!node_problem(nodes_at(nodes, N)->node), "a node needs no fencer with fencing off");
     nodes_close(nodes);
 }
 
