@@ -121,6 +121,7 @@ static void take_word(struct row *row, char *word)
     if (word == NULL) {
         row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
         row->standby = row->standby || strcmp(key, "standby") == 0;
+        row->down = row->down || strcmp(key, "down") == 0;
         row->expired = row->expired || strcmp(key, "expired") == 0;
         row->ended = row->ended || strcmp(key, "ended") == 0;
         row->unfenced = row->unfenced || strcmp(key, "unfenced") == 0;
@@ -381,6 +382,18 @@ void row_describe_reason(const struct row *row, struct text *text)
         add(text, "; reason: %s", row->reason);
 }
 
+static void describe_down(const struct rows *rows, const char *role, struct text *text)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < rows->count; i++)
+        count += rows->rows[i].down;
+    if (count > 0 && rows->count == 1)
+        add(text, "; the %s's node is down", role);
+    else if (count > 0)
+        add(text, "; %ss whose node is down: %zu", role, count);
+}
+
 void rows_describe(const struct rows *holders, const struct rows *waiters,
                    const struct presence *presence, char *ret_text, size_t size)
 {
@@ -421,6 +434,9 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         deadlock = deadlock || waiters->rows[i].deadlock;
     if (waiters->count > 0)
         add(&text, ", %zu waiting%s", waiters->count, deadlock ? ", deadlock" : "");
+    if (holders->count != 1 || !row->stranded) /* STRANDED_ADVICE says so too */
+        describe_down(holders, "holder", &text);
+    describe_down(waiters, "waiter", &text);
     if (holders->count > 0)
         row_describe_reason(row, &text);
     if (lasting != NULL && row_is_lockfile(lasting))
@@ -515,6 +531,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
             json_literal(json, "deadlock", "true");
         if (row->standby)
             json_literal(json, "standby", "true");
+        if (row->down)
+            json_literal(json, "down", "true");
         if (row->expired)
             json_literal(json, "expired", "true");
         if (row->ended)

@@ -61,6 +61,7 @@ struct row {
     uint64_t left_s;             /* seconds until a manual claim expires; 0 means never */
     bool deadlock;               /* a waiter that is part of a deadlock */
     bool standby;                /* a waiter that is expected to wait for a long time */
+    bool down;                   /* the node of this holder or waiter is down */
     bool expired;                /* a claim whose node has been down for longer than the TTL */
     bool ended;                  /* the holder's process has exited */
     bool unfenced;               /* a lockfile whose holder would not be paused in a network cut */

@@ -191,7 +191,9 @@ static void print_rows(const char *title, const struct rows *rows)
             printf("    reason: %s\n", row->reason);
         if (row->stranded)
             puts("    " STRANDED_ADVICE);
-        else if (row->ended)
+        else if (row->down)
+            puts("    its node is down");
+        if (row->ended && !row->stranded)
             print_ended(row);
         if (row->forecast != NULL)
             forecast_print(row->forecast);

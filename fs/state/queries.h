@@ -78,6 +78,7 @@ struct claim_view {
     uint64_t incarnation;
     bool current; /* the claim's session is its node's current one */
     bool suspect; /* the leader has not heard from the claim's session for a while */
+    bool is_down; /* the claim's node is down; only for display */
     /* The claim's node has sent no heartbeat for one TTL, so others can take the lock. Until
      * somebody does, the holder may still resume (rule C3). This flag is only for display, and lags
      * behind what the leader knows. */

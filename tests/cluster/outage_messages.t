@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests the messages of the lockfs tool while the cluster cannot grant locks."""
 
+import json
 import os
 
 import cluster_test as c
@@ -209,8 +210,36 @@ def holders_and_status():
     t.fails("ETIMEDOUT", "a read of the root's `holders` without a quorum", follower.cat, "holders")
 
 
+def down_node():
+    """A node dies while it holds one lock with a long TTL, waits for another, and has taken a manual lock."""
+    cluster = c.Cluster().start()
+    node = cluster.leader()
+    dead = cluster.others(node)[0]
+
+    def lockfs(on, *words):
+        return on.shared_agent().code_and_output([LOCKFS, *words])[1]
+
+    def marks(name, key):
+        return [row.get("down") for row in json.loads(lockfs(node, "ls", "--json", node.path(name)))[0][key]]
+
+    t.eventually(node.agent().flock_file, node.path("awaited"), t.EXCLUSIVE)
+    lockfs(dead, "lock", "--reason", "repair", dead.path("manual"))
+    for name in ("held", "awaited"):
+        dead.init.spawn([LOCKFS, "run", "--ttl", "1h", dead.path(name), "sleep", "1h"], t.base() + "/" + name, {})
+    t.wait_until(lambda: marks("held", "holders") and marks("awaited", "waiters"))
+    t.ok("down" not in lockfs(node, "ls", node.mount).replace(node.mount, ""), "ls calls no node down while all are up")
+    dead.kill()
+    t.ok(t.comes_true(lambda: "; the holder's node is down" in lockfs(node, "ls", node.path("held"))),
+         "ls says that a holder's node is down long before its lock expires")
+    t.ok("1 waiting; the waiter's node is down" in lockfs(node, "ls", node.path("awaited")), "ls says that a waiter's node is down")
+    t.same([marks("held", "holders"), marks("awaited", "waiters"), marks("awaited", "holders"), marks("manual", "holders")],
+           [[True], [True], [None], [None]], "the JSON marks only the claims that depend on the dead node")
+    for name in ("held", "awaited"):
+        t.ok("its node is down" in lockfs(node, "status", node.path(name)), "the status of `%s` says that a node is down" % name)
+
+
 def test():
-    t.separately(run_and_top, holders_and_status)
+    t.separately(run_and_top, holders_and_status, down_node)
 
 
 t.main(test)

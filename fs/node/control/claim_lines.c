@@ -120,6 +120,7 @@ void control__add_lockfile(const struct rendering *file, struct text *line,
     add_command(line, &view->process, (struct span){NULL, 0});
     const bool is_fenced = view->is_fenced && (view->node != requests->step->config.id ||
                                                requests->step->config.has_fencer);
+    text_string(line, view->is_down ? " down" : "");
     text_string(line, view->is_lost ? " lost" : "");
     text_string(line, view->stays ? " stays" : "");
     text_string(line, view->is_stranded ? " stranded" : "");
@@ -169,6 +170,8 @@ void control__add_claim(const struct rendering *file, struct text *line,
     add_user_and_age(requests, line, view->uid, view->stamp_ms);
     add_file(file, line, (struct span){view->name, view->name_len});
     add_command(line, &view->process, view->label.command);
+    if (view->is_down)
+        text_string(line, " down");
     if (!view->token && lock_table_is_in_deadlock(requests->table, view->position))
         text_string(line, " deadlock");
     if (view->is_expired)

@@ -118,6 +118,7 @@ struct lockfile_view {
     bool has_ended;   /* the file contains a PID, and that process has exited */
     bool is_lost;     /* it was taken from its holder, but had to stay because it was locked */
     bool stays;       /* it would not expire, because lockfs would not stop its holder */
+    bool is_down;     /* its node is down */
     bool is_stranded; /* it stays, and its node is down */
     size_t path_len;
     char path[LIMIT_PATH_BYTES]; /* relative to the top directory */

@@ -89,8 +89,8 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->is_lost = is_lost_lockfile(table, slot);
         const struct table_session *session = session_at(table, dentry->lockfile.session);
         ret_view->stays = lock_table__stays(table, slot);
-        ret_view->is_stranded =
-            ret_view->stays && (session->state != TABLE_SESSION_LIVE || session->suspect);
+        ret_view->is_down = is_down(session);
+        ret_view->is_stranded = ret_view->stays && ret_view->is_down;
         return true;
     }
     return false;

@@ -343,6 +343,7 @@ static void test_resumable(void)
     struct nodes *nodes = begin_paused_job();
     uint64_t token;
     tap_ok(is_running(nodes), "nothing is marked as expired before the TTL");
+    tap_ok(shows(nodes, "l", "holders", " down"), "the claim's node is marked as down by then");
     nodes_run(nodes, 2 * (uint64_t)SLACK_MS);
     tap_ok(is_marked(nodes), "the claim and its run are marked as expired after the TTL");
     nodes_run(nodes, DEFAULT_AWAY_MS / 2);
@@ -355,6 +356,7 @@ static void test_resumable(void)
     tap_ok(nodes_verdict(nodes, N, HOLDER) == FENCE_RUN && !nodes_token(nodes, &held, &token),
            "the holder resumes before its node is away, although others have read its state");
     tap_ok(is_running(nodes), "the marks go when the node is back");
+    tap_ok(!shows(nodes, "l", "holders", " down"), "a node that is back is not marked as down");
     nodes_close(nodes);
 }
 
