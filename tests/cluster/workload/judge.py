@@ -1,6 +1,7 @@
 """Decides whether lockfs has kept its promises in one round. Each check yields a sentence for every violation."""
 
 import re
+import signal
 import time
 
 import lockfs_test as t
@@ -14,13 +15,18 @@ CATCH_UP_S = 2
 RECOVERY_S = 1.5 * TTL_S
 # After the last job, all locks must become free within this time. A manual lock may take 30 s to expire.
 FREE_S = 60
+# A holder that begins to release this soon after its node has last reached a quorum must be done before its pause.
+IN_TIME_S = 0.4 * TTL_S
+KILLED = 128 + signal.SIGKILL
 
 # The error messages that are allowed with status 75. The scripts cannot tell a busy lock from an error themselves.
 REFUSAL = re.compile(r"^$|cannot overwrite existing file|File exists|held |: free$")
 PID_FILE_REFUSAL = re.compile(r"^$|Device or resource busy|write error: Stale file handle")
+FCNTL_PROBE = """python3 -IS -c 'import fcntl; fcntl.lockf(1, fcntl.LOCK_EX | fcntl.LOCK_NB)' >>"$LOCK" """
 READ_DATA = {"append": 'cat "$LOCK"', "increment": 'cat "$LOCK"',
              "insert": """sqlite3 -init /dev/null "$LOCK" 'select * from jobs' \
                           "select * from pragma_integrity_check where integrity_check != 'ok'" """}
+READ_DATA["python_sqlite"] = READ_DATA["insert"]
 
 
 def clock(at):
@@ -51,6 +57,14 @@ class Judge:
         """Whether a fault has affected this machine, or so many others that no quorum was left."""
         affected = [each for each in self.probers if self.troubles.had(each, "cut stalled ended", since - RECOVERY_S, until)]
         return host in affected or len(affected) > len(self.probers) // 2
+
+    def has_found_no_room(self, job, at, error):
+        """Whether this is the error of a change during a fault that may have filled the disks."""
+        return "No space left on device" in error and self.troubles.had(job.host, "stalled", at - RECOVERY_S, at)
+
+    def has_crashed_twice(self, job, at, error):
+        """Whether this is the error of a call during which several workers were killed."""
+        return "Input/output error" in error and self.troubles.had(job.host, "stalled", at - RECOVERY_S, at)
 
     def reason_for_kill(self, lock, job, last_work):
         """Returns a legitimate reason for killing the job, or None. Only faults during the period in which its machine
@@ -109,6 +123,40 @@ class Judge:
                 if not reason:
                     yield "%s exits with %s" % (describe(job, last_work), job.text["exits"])
 
+    def kills_after_release(self, record):
+        """Finds jobs that were killed although they had released their locks, or had begun to do so in time."""
+        for job in record.holders():
+            if "releases" not in job.at or "cannot-unlock-part" in job.at or self.has_lost_daemon(job):
+                continue
+            began = job.at["releases"]
+            self.counts["releases on a node that was cut off"] += self.troubles.had(job.host, "cut", began, began)
+            if job.result()[0] != KILLED:
+                continue
+            quorum_at = max((at for at, end in self.probers[job.host].answers if end < began), default=0)
+            if "released" in job.at:
+                yield "%s is killed after its release" % describe(job, job.at["released"])
+            elif began - quorum_at > IN_TIME_S or self.troubles.had(job.host, "worker_down", began, began + TTL_S):
+                self.counts["kills during a release that began late or had no worker"] += 1
+            else:
+                yield "%s is killed during a release that began %.1f s after the last quorum" % (
+                    describe(job, began), began - quorum_at)
+
+    def failed_checks(self, record):
+        """Finds holders whose stat or fstat failed. A job that could note this was not paused, so it had its lock."""
+        for at, job, error in record.failures["cannot-check"]:
+            if not self.has_lost_daemon(job) and not self.has_crashed_twice(job, at, error):
+                yield "%s: %s" % (describe(job, at), error)
+
+    def failed_touches(self, record):
+        """A touch is a change, so it may time out or find no room during a fault. No other error is allowed."""
+        for at, job, error in record.failures["cannot-touch"]:
+            if "Connection timed out" in error and self.is_disturbed(job.host, job.at["starts"], at):
+                self.counts["touches that timed out"] += 1
+            elif self.has_found_no_room(job, at, error):
+                self.counts["touches on full disks"] += 1
+            elif not self.has_lost_daemon(job) and not self.has_crashed_twice(job, at, error):
+                yield "%s: %s" % (describe(job, at), error)
+
     def needless_pauses(self, pauses):
         self.counts["pauses"] += len(pauses)
         for host, since, until in pauses:
@@ -126,7 +174,13 @@ class Judge:
                 yield "%s exits with %s" % (describe(job, job.at["exits"]), job.text["exits"])
 
     def failed_releases(self, record):
-        """Finds releases that failed although the node's daemon was running. A release does not need a quorum."""
+        """Finds releases that failed although the node's daemon was running. A release does not need a quorum.
+        Only the unlock of a part of a range needs room, as lockfs(5) says under LIMITS."""
+        for at, job, error in record.failures["cannot-unlock-part"]:
+            if self.has_found_no_room(job, at, error):
+                self.counts["partial unlocks on full disks"] += 1
+            elif not self.has_lost_daemon(job):
+                yield "%s: %s" % (describe(job, at), error)
         for job in record.holders():
             if "cannot-release" in job.at and not self.has_lost_daemon(job):
                 yield "%s: %s" % (describe(job, job.at["cannot-release"]), job.result()[1])
@@ -139,6 +193,8 @@ class Judge:
         probe = 'stat "$LOCK" 2>&1 | grep -q "No such file"' if record.lock.is_lockfile() else 'flock -n "$LOCK" true'
         if record.lock.scripts == "plain_pid_file":  # A refused job may leave a file, which the next one overwrites.
             probe = 'echo $$ >"$LOCK" && rm "$LOCK"'
+        elif record.path.startswith("files/") and "python_" in record.lock.scripts:  # There flock ignores fcntl locks.
+            probe += " && " + FCNTL_PROBE
         is_free = lambda: record.shell(machine, probe)[0] == 0
         if is_free():
             return

@@ -9,6 +9,7 @@ AWAY_S = 300
 
 NOBODY = 65534
 MKDIR = 'mkdir "$LOCK"'
+CREATE_TABLE = 'sqlite3 "$LOCK" "create table jobs (name)"'
 
 
 @dataclasses.dataclass(frozen=True)
@@ -21,6 +22,7 @@ class Lock:
     rest_s: int = 5  # the longest time between two jobs of a caller
     long_percent: int = 0  # the share of jobs that work for most of a minute instead of a second or two
     survives_s: int = TTL_S  # a holder must not be killed unless its node is silent for about this long
+    rival: str = ""  # with {host}, a script by which another machine waits for the lock
 
     def is_lockfile(self):
         return self.path.endswith((".lock", ".pid"))
@@ -44,10 +46,19 @@ LOCKS = [
     Lock("files/root-file", "flock_file flock_descriptor run", uid=0, long_percent=30),
     Lock("files/root.pid", "lockfile", uid=0, long_percent=30, survives_s=LOCKFILE_S),
 
+    # Careful holders
+    Lock("files/checked-flock", "python_checked_flock", long_percent=50),
+    Lock("files/checked-lockf", "python_checked_lockf", long_percent=50),
+    Lock("checked-{host}", "python_checked_flock python_checked_lockf", long_percent=100, survives_s=AWAY_S),
+    Lock("several", "several_flocks", long_percent=10),
+    Lock("files/ranges", "python_ranges", long_percent=10),
+    Lock("files/touched.lock", "touched_lockfile", long_percent=30, survives_s=LOCKFILE_S),
+
     # Data
     Lock("files/lines", "append", 'touch "$LOCK"'),
     Lock("files/counter", "increment", 'echo 0 >"$LOCK"', rest_s=8),
-    Lock("files/database", "insert", 'sqlite3 "$LOCK" "create table jobs (name)"', rest_s=8),
+    Lock("files/database", "insert", CREATE_TABLE, rest_s=8),
+    Lock("files/transactions", "python_sqlite", CREATE_TABLE, rest_s=8, long_percent=10),
 
     # Careless users
     Lock("early-trap", "trap_after_refusal", MKDIR, callers=2, rest_s=2),
@@ -62,6 +73,10 @@ LOCKS = [
     Lock("cut-rm-{host}.lock", "cut_before_lockfile_rm"),
     Lock("cut-locked-{host}.lock", "cut_before_locked_rm"),
     Lock("cut-pid-{host}.lock", "cut_before_pid"),
+    Lock("cut-several-{host}", "cut_before_unlocks", rival="flock_file"),
+    Lock("files/cut-ranges-{host}", "cut_python_ranges", rival="python_lockf"),
+    Lock("files/cut-database-{host}", "cut_python_sqlite", CREATE_TABLE, rival="python_lockf"),
+    Lock("files/cut-touch-{host}.lock", "cut_before_touch", survives_s=LOCKFILE_S),
 ]
 
 # Release 0.11.0 gives these locks to two holders even without a fault, so they are used only after the upgrade.

@@ -1,5 +1,6 @@
 """Starts and ends the jobs of one round, and reads what they have recorded."""
 
+import collections
 import os
 import shutil
 
@@ -45,6 +46,7 @@ class Record:
     def __init__(self, lock, path, file):
         self.lock, self.path, self.file = lock, path, file
         self.machines, self.jobs, self.lines, self.offset = [], {}, [], 0
+        self.failures = collections.defaultdict(list)  # for each verb "cannot-...", the time, job and text of its lines
 
     def read(self):
         text = t.cat(self.file)
@@ -56,6 +58,8 @@ class Record:
             job = self.jobs[name]
             job.at[verb], job.text[verb] = float(at), " ".join(words)
             self.lines.append((float(at), job, verb))
+            if verb.startswith("cannot-"):
+                self.failures[verb].append((float(at), job, job.text[verb]))
         self.offset = end
 
     def holders(self):
@@ -75,6 +79,7 @@ class Round:
     """The locks and jobs of one round. The locks are new, since an earlier round may legitimately leave lockfiles."""
 
     def __init__(self, fleet, number, locks):
+        self.machines = fleet.machines
         self.directory = "%s/round%d" % (t.base(), number)
         self.bystanders = []  # (machine, PID, lock path) of each process that must never be fenced
         t.shell('mkdir -m 777 "$ROUND"; mkfifo -m 666 "$ROUND/never"', ROUND=self.directory)
@@ -94,11 +99,17 @@ class Round:
             lock, scripts = record.lock, record.lock.scripts.split()
             for machine in record.machines * lock.callers:
                 scripts = scripts[1:] + scripts[:1]
-                self._spawn(record, machine, "caller", *scripts, SEED=rng.randrange(1 << 15), REST_S=lock.rest_s,
-                            LONG_PERCENT=lock.long_percent if has_long_jobs else 0,
-                            PID_FILE="%s.%d.pid" % (machine, len(self.bystanders)))
+                self._spawn_caller(record, machine, scripts, rng, has_long_jobs)
                 if "flock_descriptor" in scripts:
                     self._spawn(record, machine, "bash", "-c", READER)
+            if lock.rival:
+                neighbour = self.machines[self.machines.index(record.machines[0]) - 1]
+                self._spawn_caller(record, neighbour, [lock.rival], rng, has_long_jobs)
+
+    def _spawn_caller(self, record, machine, scripts, rng, has_long_jobs):
+        self._spawn(record, machine, "caller", *scripts, SEED=rng.randrange(1 << 15), REST_S=record.lock.rest_s,
+                    LONG_PERCENT=record.lock.long_percent if has_long_jobs else 0,
+                    PID_FILE="%s.%d.pid" % (machine, len(self.bystanders)))
 
     def _spawn(self, record, machine, *words, **environment):
         pid = machine.node.init.spawn(record.command(machine, "setsid", *words), self.directory + "/callers.log",
