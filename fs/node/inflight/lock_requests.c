@@ -179,17 +179,23 @@ static int acquire_range(struct requests *requests, const struct node_request *r
  * caller is waiting for the result, the claim lasts until its handle is closed.
  *
  * While the node is stalled, the caller does not wait for the result, and unlock() answers it.
+ * Only the user's quota then limits how many such commands pile up.
  */
 static int propose_unlock(struct requests *requests, const struct node_request *request,
                           struct handle *handle, const struct lock_request *asked,
                           struct command *command, bool is_release)
 {
     command->type = COMMAND_UNLOCK;
-    if (request->slot != NODE_NO_SLOT && !session_is_stalled(requests->session))
+    const bool has_caller = request->slot != NODE_NO_SLOT;
+    if (has_caller && !session_is_stalled(requests->session))
         return submit(requests, request, handle, asked, command, is_release);
+    if (has_caller && !is_release &&
+        !local__admit(requests, REQUESTER_OF(request), NODE_COMMANDS,
+                      session_command_cost(requests->session, LIMIT_RELEASE_BYTES)))
+        return -ENOLCK;
     const int error =
         inflight__propose_for(requests, REQUESTER_OF(request), command, is_release, true);
-    if (error && is_release)
+    if (error && is_release && !has_caller)
         step_fail(requests->step, "no room in the log for a release");
     return error;
 }
@@ -248,16 +254,16 @@ static int unlock_range(struct requests *requests, const struct node_request *re
     return 0;
 }
 
-/* Whether the commands in flight already give up all that an unlock asks for. A program that keeps
- * trying to lock and unlock during an outage must not fill the node with further ones. */
-static bool is_repeated(const struct requests *requests, const struct handle *handle,
-                        const struct lock_request *asked)
+/* Whether an unlock gives up anything that was reported and not unlocked before. A program that
+ * keeps trying to lock and unlock during an outage must not fill the node with commands. A request
+ * for the lock that is still unanswered counts as coming after the unlock. */
+static bool gives_up_claim(const struct requests *requests, const struct handle *handle,
+                           const struct lock_request *asked)
 {
     if (asked->kind == CLAIM_FLOCK)
-        return !handle->flock.token && handle->commands == handle->flock.unlocks_pending;
-    return !tree_at(&requests->tree, handle->inode)->fcntl_requests &&
-           !local__holds_fcntl_within(requests, handle->inode, asked->owner, asked->start,
-                                      asked->end);
+        return handle->flock.token;
+    return local__holds_fcntl_within(requests, handle->inode, asked->owner, asked->start,
+                                     asked->end);
 }
 
 static int unlock(struct requests *requests, const struct node_request *request,
@@ -265,7 +271,7 @@ static int unlock(struct requests *requests, const struct node_request *request,
 {
     const bool is_stalled = session_is_stalled(requests->session);
     int error = 0;
-    if (!is_stalled || !is_repeated(requests, handle, asked))
+    if (!is_stalled || gives_up_claim(requests, handle, asked))
         error = asked->kind == CLAIM_FLOCK
                     ? unlock_flock(requests, request, handle, asked, command)
                     : unlock_range(requests, request, handle, asked, command);

@@ -14,8 +14,14 @@ static const size_t in_record = offsetof(struct fcntl_hole, in_record);
 #define EACH_HOLE(hole, requests, record)                                                          \
     EACH_IN_LIST (struct fcntl_hole, hole, &(requests)->fcntl_holes, (record)->holes, in_record)
 
+static uint32_t account_of(const struct requests *requests, const struct fcntl_record *record)
+{
+    return local__handle_at(requests, (uint32_t)record->handle)->account;
+}
+
 static void remove_hole(struct requests *requests, struct fcntl_record *record, uint32_t slot)
 {
+    quota_give(&requests->fcntl_hole_quota, account_of(requests, record), 1);
     list_remove(&requests->fcntl_holes, in_record, &record->holes, slot);
     slab_give(&requests->fcntl_holes, slot);
 }
@@ -34,13 +40,20 @@ void local__clear_fcntl_bytes(struct requests *requests, struct fcntl_record *re
     local__set_fcntl_bytes(requests, record, 1, 0);
 }
 
+void local__recount_holes(struct requests *requests, const struct handle *handle)
+{
+    EACH_FCNTL_RECORD (record, requests, handle) {
+        EACH_HOLE (hole, requests, record)
+            quota_take(&requests->fcntl_hole_quota, handle->account, 1);
+    }
+}
+
 bool local__next_fcntl_byte(const struct requests *requests, const struct fcntl_record *record,
                             uint64_t *byte)
 {
     if (*byte < record->start)
         *byte = record->start;
-    EACH_HOLE(hole, requests, record)
-    {
+    EACH_HOLE (hole, requests, record) {
         if (hole->start > *byte)
             break;
         if (hole->end >= *byte)
@@ -80,11 +93,12 @@ void local__cut_fcntl_bytes(struct requests *requests, struct fcntl_record *reco
         record->start = end + 1;
     } else if (record->end <= end) {
         record->end = start - 1;
-    } else {
-        /* Without room for the hole, the owner stays fenced for these bytes. */
+    } else if (quota_allows(&requests->fcntl_hole_quota, account_of(requests, record), 1)) {
+        /* Without the hole, the owner merely stays fenced for these bytes. */
         const uint32_t slot = slab_take(&requests->fcntl_holes);
         if (!slot)
             return;
+        quota_take(&requests->fcntl_hole_quota, account_of(requests, record), 1);
         struct fcntl_hole *hole = slab_at(&requests->fcntl_holes, slot);
         *hole = (struct fcntl_hole){.start = start, .end = end};
         list_insert(&requests->fcntl_holes, in_record, &record->holes, before, slot);

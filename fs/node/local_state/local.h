@@ -329,6 +329,8 @@ void local__set_fcntl_bytes(struct requests *requests, struct fcntl_record *reco
 void local__clear_fcntl_bytes(struct requests *requests, struct fcntl_record *record);
 void local__cut_fcntl_bytes(struct requests *requests, struct fcntl_record *record, uint64_t start,
                             uint64_t end);
+/* Charges the holes of a handle's records to its user after a live restart. */
+void local__recount_holes(struct requests *requests, const struct handle *handle);
 /* Advances `byte` to the record's first byte that is not below it. Returns false if none is. */
 bool local__next_fcntl_byte(const struct requests *requests, const struct fcntl_record *record,
                             uint64_t *byte);

@@ -15,6 +15,7 @@ void local__quota_layout(struct requests *requests, struct arena *arena,
                          const struct node_limits *limits)
 {
     quota_layout(&requests->open_files, arena, limits->handles);
+    quota_layout(&requests->fcntl_hole_quota, arena, limits->handles);
     quota_layout(&requests->control_files, arena, LIMIT_CONTROL_READERS);
 }
 

@@ -683,6 +683,7 @@ struct requests {
      * `tree`. */
     struct quota open_files;
     struct quota control_files;
+    struct quota fcntl_hole_quota;
     /* The latest refusal for exceeding a quota. Its member `refusals` counts those that have not
      * been logged yet. */
     struct node_notice refused;

@@ -195,6 +195,7 @@ void requests_take_over(struct requests *requests)
             continue;
         if (handle->on_loss.signal)
             local__emit_on_loss(requests, handle);
+        local__recount_holes(requests, handle);
         watch_again(requests, handle);
         local__review_handle(requests, handle);
         local__publish_open_file(requests, handle);

@@ -84,6 +84,25 @@ static void test_first_unlock_is_in_time(void)
     nodes_close(nodes);
 }
 
+/* Unlocks no longer wait, so nothing but the quota keeps a user from filling the node with them. */
+static void test_flood_of_unlocks(void)
+{
+    struct node_request request = {.op = NODE_OP_SETLK, .uid = 1000, .account = 1000};
+    int error = 0;
+    begin();
+    set_bytes(NODE_FLOCK_EXCLUSIVE, 0, UINT64_MAX);
+    stall();
+    request.inode = own.inode;
+    request.handle = own.handle;
+    for (uint64_t byte = 0; !error && byte <= nodes->limits.pending_entries; byte++) {
+        request.fcntl = (__typeof__(request.fcntl)){NODE_FLOCK_UNLOCK, false, 1, byte, byte};
+        error = nodes_answer(nodes, N, nodes_ask(nodes, N, request, HOLDER));
+    }
+    tap_ok(error == -ENOLCK && session_has_spare_room(nodes_at(nodes, N)->node->requests->session),
+           "the unlocks of one user leave room for those of others");
+    nodes_close(nodes);
+}
+
 /* Tries every sequence of three unlocks, with and without an earlier conversion of some bytes. */
 static void test_pieces(bool converts)
 {
@@ -176,6 +195,7 @@ static void test_stat_around_pause(void)
 int main(void)
 {
     test_first_unlock_is_in_time();
+    test_flood_of_unlocks();
     test_snapshot_after_break();
     test_stat_around_pause();
     test_pieces(false);
