@@ -27,7 +27,7 @@ with open(progress, "ab", 0) as steps:
         time.sleep(0.05)
 """
 CHECKED = [("in-root", "flock"), ("files/a/b/write.lock", "fcntl"), ("files/server.pid", "pid"), ("flocked/f", "flock"),
-           ("created/f", "excl")]
+           ("created/f", "excl"), ("files/relative/x", "flock"), ("absolute", "flock")]
 
 
 def start_cluster():
@@ -46,6 +46,9 @@ def test_checks():
     bystander, reference = node.agent(), node.agent()
     for directory in ("files/a", "files/a/b", "files/unrelated", "flocked", "created"):
         bystander.mkdir(node.path(directory))
+    bystander.symlink("a/b", node.path("files/relative"))
+    bystander.close(bystander.plain(node.path("files/a/linked")))
+    bystander.symlink(node.path("files/a/linked"), node.path("absolute"))
     reference.flock_file(node.path("reference"), fcntl.LOCK_EX)
     checkers = [c.Process(node.init, ["setsid", "python3", "-c", CHECKER, node.path(path), how, "%s/%d.steps" % (t.base(), i)],
                           "%s/%d.log" % (t.base(), i), {}) for i, (path, how) in enumerate(CHECKED)]

@@ -113,6 +113,20 @@ static bool is_on_path(const struct requests *requests, uint64_t id)
            (local__may_show_table(requests) && local__leads_to_claim(requests, id));
 }
 
+/* Whether a request follows a symbolic link towards a locked file or one of this node's lockfiles.
+ */
+static bool follows_link(const struct requests *requests, const struct node_request *request,
+                         uint64_t id)
+{
+    const struct node_request of_target = {
+        .slot = request->slot, .op = NODE_OP_GETATTR, .is_traced = request->is_traced};
+    const enum node_op op = request->op;
+    const uint64_t target = lock_table_link_target(requests->table, id);
+    return target && (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR || op == NODE_OP_READLINK) &&
+           !lock_table_is_lockfile(requests->table, id) &&
+           (is_on_path(requests, target) || looks_at_locked_file(requests, &of_target, target));
+}
+
 bool lockfiles_screen_read(struct requests *requests, const struct node_request *request)
 {
     const enum node_op op = request->op;
@@ -138,6 +152,7 @@ bool lockfiles_screen_read(struct requests *requests, const struct node_request 
     } else {
         is_served = lockfiles__misses_in_new(requests, request) ||
                     looks_at_locked_file(requests, request, id) ||
+                    follows_link(requests, request, id) ||
                     ((op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id));
     }
     if (!is_served)

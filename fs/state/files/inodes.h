@@ -187,5 +187,8 @@ uint64_t inode_owner_mask(uint64_t recreated);
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);
 /* Adds the path of a lock, relative to the mount point, with a slash after each name. */
 void lock_table_add_lock_path(const struct lock_table *table, uint64_t lock, struct text *path);
+/* Returns the id of the file or lock to which the symbolic link `id` points, or 0 if `id` is no
+ * link, or its target is missing or hard to find. */
+uint64_t lock_table_link_target(const struct lock_table *table, uint64_t id);
 
 #endif

@@ -213,14 +213,16 @@ static struct span take_name(struct span *path)
     return name;
 }
 
-/* Whether the target of a relative path exists. Returns true if that is hard to determine. */
-static bool may_exist(const struct lock_table *table, uint64_t directory, struct span path)
+#define HARD_TO_FIND UINT64_MAX
+
+/* Returns the id of the file or lock at a relative path, 0 if there is none, or HARD_TO_FIND. */
+static uint64_t find_path(const struct lock_table *table, uint64_t directory, struct span path)
 {
     for (int depth = 0; directory && path.len && depth < LIMIT_DEPTH; depth++) {
         const uint32_t slot = lock_table__inode(table, directory);
         const struct span name = take_name(&path);
         if (inode_at(table, slot)->type != FILE_DIRECTORY || text_equals(name, ".."))
-            return true;
+            return HARD_TO_FIND;
         if (text_equals(name, "."))
             continue;
         const uint64_t lock = lock_table_find(table, directory, name);
@@ -229,22 +231,44 @@ static bool may_exist(const struct lock_table *table, uint64_t directory, struct
     return directory;
 }
 
+/* Likewise for the target of a symbolic link. The lock table does not know where it is mounted, nor
+ * any other filesystem, so each suffix of an absolute target is looked up in the table. If none is
+ * found, `ret_name` is the last component that was skipped. */
+static uint64_t find_target(const struct lock_table *table, uint64_t directory, struct span target,
+                            struct span *ret_name)
+{
+    uint64_t id = 0;
+    if (char_at(target, 0) != '/')
+        return find_path(table, directory, target);
+    *ret_name = take_name(&target);
+    for (int depth = 0; !id && target.len && depth < LIMIT_DEPTH; depth++) {
+        id = find_path(table, LOCK_TABLE_ROOT, target);
+        *ret_name = take_name(&target);
+    }
+    return id;
+}
+
+uint64_t lock_table_link_target(const struct lock_table *table, uint64_t id)
+{
+    const struct inode *link = inode_at(table, lock_table__inode(table, id));
+    char buffer[LIMIT_LOCKFILE_BYTES];
+    struct span name;
+    if (link->type != FILE_SYMLINK || !link->names.head)
+        return 0;
+    id = find_target(table, inode_at(table, dentry_at(table, link->names.head)->directory)->id,
+                     read_text(table, link, buffer, sizeof buffer), &name);
+    return id == HARD_TO_FIND ? 0 : id;
+}
+
 /* Whether a symbolic link points to a file, rather than serving as a lock. The target of a link
- * that serves as a lock is not a path, but a text with a PID or thread id. The lock table does not
- * know where it is mounted, nor any other filesystem, so each suffix of an absolute target is
- * looked up in the table. */
+ * that serves as a lock is not a path, but a text with a PID or thread id. */
 static bool leads_to_file(const struct lock_table *table, uint64_t directory, struct span target)
 {
-    if (lockfile_has_name(target))
+    struct span name = {NULL, 0};
+    if (lockfile_has_name(target) || find_target(table, directory, target, &name))
         return true;
     if (char_at(target, 0) != '/')
-        return may_exist(table, directory, target);
-    struct span name = take_name(&target);
-    for (int depth = 0; target.len && depth < LIMIT_DEPTH; depth++) {
-        if (may_exist(table, LOCK_TABLE_ROOT, target))
-            return true;
-        name = take_name(&target);
-    }
+        return false;
     size_t at = 0;
     while (at < name.len && !is_digit(name.data[at]))
         at++;
