@@ -95,6 +95,7 @@ def test_releases():
     lock_bytes(piecewise, pieces, os.F_LOCK, 0, 50)
     lock_bytes(partly, parts, os.F_LOCK, 0, 50)
     toucher, reference, empty = pid_file(node, "touched.lock"), pid_file(node, "reference.lock"), node.agent()
+    rewritten = toucher.plain(node.path("files/touched.lock"))
     empty.close(empty.acquire(node.path("files/empty.lock")))
 
     cluster.isolate_from_reads(node)
@@ -105,12 +106,14 @@ def test_releases():
            "all but one byte of an fcntl lock are unlocked")
     touched = node.path("files/touched.lock")
     t.fails("ETIMEDOUT", "a touch of a lockfile fails like any other change", toucher.utime, touched)
+    t.fails("ETIMEDOUT", "a second write of the PID fails like any other change",
+            toucher.pwrite, rewritten, b"%d\n" % toucher.pid, 0)
     t.fails("ETIMEDOUT", "a rename of a lockfile fails like any other change", toucher.rename, touched, touched + ".old")
     t.fails("ETIMEDOUT", "a contender's truncation of a new lockfile fails like any other change",
             contender.open, node.path("files/empty.lock"), os.O_WRONLY | os.O_TRUNC)
+    t.ok(not partly.is_paused(), "none of these calls has waited until the pause")
     t.same([t.outcome(toucher.unlink, touched), t.outcome(empty.unlink, node.path("files/empty.lock"))], [None] * 2,
            "the holders remove those lockfiles")
-    t.ok(not partly.is_paused(), "none of these calls has waited until the pause")
 
     successor = other.agent()
     t.eventually(successor.flock_file, other.path("lock0"), fcntl.LOCK_EX | fcntl.LOCK_NB, timeout_s=60)

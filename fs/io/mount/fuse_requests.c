@@ -152,6 +152,8 @@ void fuse_io__add_facts(fuse_req_t request, struct node_request *asked,
         asked->ancestors_count = process_cache_ancestors(&io->processes, &asked->process,
                                                          needs->may_reuse_ancestors, clock_ms());
     }
+    if (needs->creator.pid != 0)
+        asked->creator_ended = !process_alive(needs->creator.pid, needs->creator.start);
     if (needs->real_user)
         asked->real_user = process_cache_real_user(&io->processes, asked->thread, asked->uid);
     if (needs->tracer)

@@ -512,11 +512,11 @@ struct request {
     /* The request tries to acquire a claim, so the metrics count an error as a refusal. This is set
      * when the request arrives. */
     bool acquires;
-    uint32_t thread;      /* the calling thread, from arrival to reply; 0 if unknown */
-    uint32_t real_user;   /* the caller's real user; see real_uid_or() */
-    bool is_traced;       /* in REQUEST_READING: a copy from the kernel's request */
-    bool can_be_undone;   /* the command creates a name that must be removed if the request fails */
-    bool is_by_contender; /* the command fills a lockfile that another process holds */
+    uint32_t thread;    /* the calling thread, from arrival to reply; 0 if unknown */
+    uint32_t real_user; /* the caller's real user; see real_uid_or() */
+    bool is_traced;     /* in REQUEST_READING: a copy from the kernel's request */
+    bool can_be_undone; /* the command creates a name that must be removed if the request fails */
+    bool must_not_wait; /* see lockfiles_must_not_wait() */
     struct process process;
     /* For MKDIR, the id of the parent lock, which a CANCEL needs. For FORCE, the id of the claim's
      * lock. */

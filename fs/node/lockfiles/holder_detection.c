@@ -143,7 +143,6 @@ void lockfiles_add_needs(const struct requests *requests, const struct node_requ
     /* lockfiles_note_change() needs the script that runs mkdir(1). */
     needs->ancestors |= request->op == NODE_OP_MKDIR && request->inode != NODE_ROOT_INODE &&
                         local__ordinary_inode(requests, request->inode);
-    needs->ancestors |= lockfiles_is_by_contender(requests, request);
     if (!examine(requests, request, &change))
         return;
     needs->lineage = needs->pid_namespace = true;

@@ -140,10 +140,11 @@ void lockfiles_removals_tick(struct requests *requests);
 /* Whether a request is a step between creating one of this node's lockfiles and writing the PID
  * into it, and so must wait for a quorum instead of timing out. */
 bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request);
-/* Whether a request may be such a step, but comes from a process that is neither the lockfile's
- * running holder nor a descendant of it. Such a request must not wait. Without the request's
- * `ancestors`, descendants count as contenders too. */
-bool lockfiles_is_by_contender(const struct requests *requests, const struct node_request *request);
+/* Whether a request that arrives must not wait even if it looks like such a step, because it is a
+ * contender's or only writes a PID again. It needs the facts that the second function asks for. */
+bool lockfiles_must_not_wait(const struct requests *requests, const struct node_request *request);
+void lockfiles_add_needs_to_wait(const struct requests *requests,
+                                 const struct node_request *request, struct node_needs *needs);
 
 /* reads_without_quorum.c */
 /* Whether a read that cannot reach a quorum should wait for another --op-timeout instead of

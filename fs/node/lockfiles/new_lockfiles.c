@@ -30,22 +30,52 @@ static bool may_fill(const struct node_request *request)
     }
 }
 
-bool lockfiles_is_by_contender(const struct requests *requests, const struct node_request *request)
+/* Finds the running holder on this node of the lockfile that a request may fill. */
+static bool find_holder(const struct requests *requests, const struct node_request *request,
+                        struct holder_view *ret_holder)
+{
+    return may_fill(request) &&
+           lock_table_get_holder_of(requests->table,
+                                    local__ordinary_inode(requests, request->inode), ret_holder) &&
+           ret_holder->node == requests->step->config.id;
+}
+
+void lockfiles_add_needs_to_wait(const struct requests *requests,
+                                 const struct node_request *request, struct node_needs *needs)
 {
     struct holder_view holder;
-    if (!may_fill(request) ||
-        !lock_table_get_holder_of(requests->table, local__ordinary_inode(requests, request->inode),
-                                  &holder) ||
-        holder.node != requests->step->config.id)
-        return false;
-    /* Whoever writes the first PID becomes the holder. */
-    if (request->op == NODE_OP_WRITE && !holder.number)
-        return false;
+    if (!find_holder(requests, request, &holder) ||
+        process_is_among(&request->process, holder.processes))
+        return;
+    needs->ancestors = true;
+    if (holder.processes[1].pid)
+        needs->creator = holder.processes[0];
+}
+
+/* Whether the caller is a presumed holder or a descendant of the holder. The other descendants of
+ * the creator's script count only once the creator has exited, since they may be its rivals. */
+static bool is_by_holder(const struct node_request *request, const struct holder_view *holder)
+{
+    const struct process_id creator[LIMIT_HOLDER_PROCESSES] = {holder->processes[0]};
     const struct process *process;
     for (size_t generation = 0; (process = local__ancestor(request, generation)); generation++)
-        if (process_is_among(process, holder.processes))
-            return false;
-    return true;
+        if (process_is_among(process,
+                             !generation || request->creator_ended ? holder->processes : creator))
+            return true;
+    return false;
+}
+
+bool lockfiles_must_not_wait(const struct requests *requests, const struct node_request *request)
+{
+    struct holder_view holder;
+    struct inode_view file = {.size = 0};
+    if (request->verdict || !find_holder(requests, request, &holder))
+        return false; /* a request with a verdict has been allowed to wait before */
+    if (request->op != NODE_OP_WRITE)
+        return !is_by_holder(request, &holder);
+    /* Whoever writes the first PID becomes the holder. Writing it again completes nothing. */
+    lock_table_get_inode(requests->table, local__ordinary_inode(requests, request->inode), &file);
+    return holder.number && (file.size || !is_by_holder(request, &holder));
 }
 
 bool lockfiles_completes_new(const struct requests *requests, const struct node_request *request)
@@ -85,7 +115,7 @@ bool lockfiles__is_being_completed(const struct requests *requests,
             continue;
         /* A change that has been proposed may be repeated at its timeout, and will wait then. */
         if (request->state == REQUEST_READING ||
-            (lockfile->is_unfinished && !request->is_by_contender && op != NODE_OP_SETATTR))
+            (lockfile->is_unfinished && !request->must_not_wait && op != NODE_OP_SETATTR))
             return true;
     }
     return false;

@@ -23,7 +23,7 @@ int operations__submit_change(struct requests *requests, const struct node_reque
     struct request *submitted = local__request_at(requests, request->slot);
     submitted->linked = command->type == COMMAND_FILE_LINK ? command->file.linked_inode : 0;
     submitted->can_be_undone = command_can_be_undone(command);
-    submitted->is_by_contender = lockfiles_is_by_contender(requests, request);
+    submitted->must_not_wait = lockfiles_must_not_wait(requests, request);
     return 0;
 }
 

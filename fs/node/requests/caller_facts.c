@@ -203,6 +203,7 @@ struct node_needs requests_needs_of(const struct requests *requests,
     if (facts & CALLER_NAMESPACE && !operations__has_created(requests, request)) {
         needs.pid_namespace = needs_namespace(requests, request, &needs.creators);
         lockfiles_add_needs(requests, request, &needs);
+        lockfiles_add_needs_to_wait(requests, request, &needs);
         if (lockfiles_find_loss(requests, request) & LOSS_OF_OTHER_PROCESS)
             needs.ancestors = true;
     }

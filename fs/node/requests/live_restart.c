@@ -43,7 +43,7 @@ enum { MEANING = 2 };
     X(T, state) X(T, op) X(T, kind) X(T, seq) X(T, deadline_ms) X(T, inode) X(T, handle) X(T, how) \
     X(T, written) X(T, linked) X(T, target_token) X(T, duration_ms) X(T, owner) X(T, range_start) \
     X(T, range_end) X(T, uid) X(T, account) X(T, bypasses_queue) X(T, acquires) X(T, thread) \
-    X(T, real_user) X(T, is_traced) X(T, can_be_undone) X(T, is_by_contender) X(T, process) \
+    X(T, real_user) X(T, is_traced) X(T, can_be_undone) X(T, must_not_wait) X(T, process) \
     X(T, parent) X(T, name) X(T, name_len) X(T, round) \
     X(T, saved) X(T, saved_len) X(T, followers) X(T, token) X(T, ttl_ms) X(T, claim_kind) \
     X(T, origin) X(T, handle_slot) X(T, is_of_owner) X(T, keeps_leftover) X(T, by_seq) \

@@ -206,7 +206,7 @@ static bool if_new_lockfile_waits(const struct requests *requests,
                                   const struct node_request *request)
 {
     return session_is_stalled(requests->session) && lockfiles_completes_new(requests, request) &&
-           !lockfiles_is_by_contender(requests, request);
+           !lockfiles_must_not_wait(requests, request);
 }
 
 static bool unless_for_records(const struct requests *requests, const struct node_request *request)

@@ -62,7 +62,7 @@ static bool rebuild_arguments(const struct requests *requests, const struct comm
 bool requests__repeat_change(struct requests *requests, struct request *request)
 {
     struct command command;
-    if (request->written || request->is_by_contender ||
+    if (request->written || request->must_not_wait ||
         !inflight__get_change(requests, request, &command))
         return false;
     struct node_request again = {.slot = local__slot_of(requests, request),
