@@ -64,7 +64,8 @@ const struct syntax break_syntax = {
     .notes = "Example: lockfs break /locks/nightly.lock\n"
              "\n"
              "Exit status: 0 done, 64 usage error, 66 no such lock or not held, 69 lockfs\n"
-             "unavailable, 75 not free yet, 77 permission denied (needs the owner or root).\n",
+             "unavailable, 75 not free yet, 77 permission denied. Root may break any lock.\n"
+             "The owner of a lock may break only their own processes and manual locks.\n",
     .argument = "path",
 };
 
