@@ -27,7 +27,8 @@
  *   10 s                               The TTL is over, and the leader may give the lock away.
  *
  * A lockfile lasts LIMIT_LOCKFILE_GRACE_MS longer, and its holder is paused equally long before the
- * end. lockfs(1) has the rows that users notice, under "When the lock is lost".
+ * end. The search for its processes begins no later than LIMIT_LOCKFILE_PREPARE_MS.
+ * lockfs(1) has the rows that users notice, under "When the lock is lost".
  */
 #ifndef FS_BASE_LEASE_TIMELINE_H
 #define FS_BASE_LEASE_TIMELINE_H

@@ -38,6 +38,7 @@ IDIOMS = [
     ("container.lock", PASSES_ON, r'''unshare -pf bash -c 'bash -c "echo \$\$ >$L; $W; true"; true' '''),
     ("effective-user.lock", PASSES_ON,
      r"""perl -e '$> = 1; open F, ">$ENV{L}" or die; print F "$$\n"; close F or die; $> = 0; system $ENV{W}' """),
+    ("exits-at-failed-touch.lock", PASSES_ON, 'echo $$ >$L; $W & while touch $L; do sleep 1; done'),
     ("guessed/empty.lock", PASSES_ON, '(set -C; : >$L) && $W; true'),
     ("prompt.lock", STAYS, AT_PROMPT % '(set -C; echo $$ >$L) && { $W; rm $L; }'),
     ("script-has-exited.lock", STAYS,

@@ -64,7 +64,7 @@ struct decision {
     bool is_wanted; /* if not, the fence only helps to tell the holders of other fences apart */
     enum search_stage stage;
     uint64_t first_pass;               /* the first pass that looked for the fence's file */
-    const struct process_tree *before; /* what has been stopped for the fence so far, or NULL */
+    const struct process_tree *before; /* what has been stopped or found so far, or NULL */
 
     /* The answer. */
     uint32_t tree;     /* an index into `trees` of struct decided_trees */

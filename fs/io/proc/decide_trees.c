@@ -106,13 +106,14 @@ static void add_relatives(struct builder *builder, struct process_tree *tree,
 }
 
 /* Whether somebody has killed a holder after we had stopped it. Nothing can then prove any more
- * that its relatives belong to the tree, but they must not run on. */
-static bool has_lost_holder(const struct process_tree *tree)
+ * that its relatives belong to the tree, but they must not run on. The same goes for a holder that
+ * has exited without removing its lockfile, which will expire all the same. */
+static bool has_lost_holder(const struct fence *fence, const struct process_tree *tree)
 {
     for (uint32_t i = 0; tree && i < tree->count; i++) {
         const struct seen_process *process = tree->members[i].process;
         if (tree->members[i].role == MEMBER_HOLDER && process->life != LIFE_ALIVE &&
-            process->stopped_ms)
+            (process->stopped_ms || fence->kind == FENCE_LOCKFILE))
             return true;
     }
     return false;
@@ -124,7 +125,7 @@ static struct process_tree build_tree(struct builder *builder, const struct deci
     const struct fence *fence = decision->fence;
     const struct process_tree *before = decision->before;
     struct decider *decider = &builder->decider;
-    const bool keeps_relatives = has_lost_holder(before);
+    const bool keeps_relatives = has_lost_holder(fence, before);
     struct process_tree tree = {0};
 
     decider->marks++;

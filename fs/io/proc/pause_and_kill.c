@@ -200,6 +200,14 @@ static void await_new_facts(struct finder *finder, struct fence_search *search)
     finder->next_ms = 0;
 }
 
+/* Whether the next decision builds on the present tree. That is needed once its members are
+ * stopped. For a lockfile it is needed earlier, since its holder may exit and leave orphans. */
+static bool keeps_tree(const struct fence_search *search)
+{
+    return search->shared &&
+           (search->verdict >= FENCE_PAUSE || search->request->fence.kind == FENCE_LOCKFILE);
+}
+
 /* Returns false if memory runs out. */
 static bool take_verdict(struct finder *finder, struct finder_tree *request)
 {
@@ -215,7 +223,7 @@ static bool take_verdict(struct finder *finder, struct finder_tree *request)
     search->is_decided = false;
     if (search->verdict == request->verdict || request->state == FINDER_KILLED)
         return true;
-    if (MIN(search->verdict, request->verdict) < FENCE_PAUSE)
+    if (request->verdict < FENCE_PAUSE || !keeps_tree(search))
         leave_tree(search);
     search->verdict = request->verdict;
     request->state = FINDER_WORKING;
@@ -254,7 +262,6 @@ static bool is_enough(const struct finder *finder, const struct fence_search *se
 static struct decision prepare_decision(const struct finder *finder, struct fence_search *search)
 {
     const bool is_wanted = !search->is_finished && finder->reader.facts.pass >= search->first_pass;
-    const bool has_stopped = search->shared && search->verdict >= FENCE_PAUSE;
 
     if (is_wanted && is_enough(finder, search, lack_of_facts(finder, search)))
         search->stage = search->stage < SEARCH_WIDE ? SEARCH_HEIRS_DONE : SEARCH_WIDE_DONE;
@@ -263,7 +270,7 @@ static struct decision prepare_decision(const struct finder *finder, struct fenc
                              .is_wanted = is_wanted,
                              .stage = search->stage,
                              .first_pass = search->first_pass,
-                             .before = has_stopped ? &search->shared->tree : NULL};
+                             .before = keeps_tree(search) ? &search->shared->tree : NULL};
 }
 
 static void take_decisions(struct finder *finder, const struct decision *decisions,

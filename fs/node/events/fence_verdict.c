@@ -6,13 +6,23 @@
 
 #include "fs/base/lease_timeline.h"
 
+/* The descendants of a lockfile's holder must be known before its calls begin to fail, because it
+ * may exit at such an error and leave them behind. */
+static int64_t prepare_after_ms(const struct fence *fence)
+{
+    /* Scale the margin, not the lease, because that of a lockfile includes its grace period. */
+    const int64_t margin_ms = fence->margin_ms;
+    const int64_t half_ms = margin_ms * (LEASE_WHOLE - LEASE_PREPARE) / LEASE_PAUSE;
+    if (fence->kind == FENCE_LOCKFILE)
+        return half_ms < LIMIT_LOCKFILE_PREPARE_MS ? half_ms : LIMIT_LOCKFILE_PREPARE_MS;
+    return fence->lease_ms - margin_ms - margin_ms * (LEASE_PREPARE - LEASE_PAUSE) / LEASE_PAUSE;
+}
+
 enum fence_verdict fence_verdict(const struct fence *fence, const struct fence_times *times,
                                  int64_t *ret_until_ms)
 {
     const int64_t pause_ms = times->heard_ms + fence->lease_ms - fence->margin_ms;
-    /* Scale the margin, not the lease, because that of a lockfile includes its grace period. */
-    const int64_t prepare_ms =
-        pause_ms - (int64_t)fence->margin_ms * (LEASE_PREPARE - LEASE_PAUSE) / LEASE_PAUSE;
+    const int64_t prepare_ms = times->heard_ms + prepare_after_ms(fence);
     *ret_until_ms = INT64_MAX;
     if (fence->cause)
         return FENCE_KILL;

@@ -285,7 +285,7 @@ static void test_cut(void (*event)(void), const char *what)
     const uint64_t id = fence()->id;
     cut_for(12000);
     event();
-    tap_equal(verdict(), FENCE_RUN, "with %s, a cut of 12 s pauses no holder", what);
+    tap_ok(verdict() < FENCE_PAUSE, "with %s, a cut of 12 s pauses no holder", what);
     heal();
     settle();
     tap_ok(fence()->id == id && verdict() == FENCE_RUN, "the fence outlasts %s", what);
