@@ -54,11 +54,12 @@ def check_cut(cluster, node, other):
             "locks after the cut": f.Job(node, "files/later.lock", "set -C; exec 9>$F; " + LOCKS_LATER)}
 
     def inode_numbers():
-        return {node.shared_agent().stat(node.path(job.name)).st_ino for job in jobs.values()}
+        return [node.shared_agent().stat(node.path(job.name)).st_ino for job in jobs.values()]
 
     true_numbers = inode_numbers()
     cluster.isolate_from_reads(node)
-    t.ok(t.comes_true(lambda: not inode_numbers() & true_numbers), "lockfiles have fake inode numbers in a cut")
+    t.ok(t.comes_true(lambda: [a == b for a, b in zip(inode_numbers(), true_numbers)] == [True, True, False]),
+         "a lockfile has a fake inode number in a cut, unless it is locked")
     cluster.heal()
     cluster.wait_ready()
     lock_now(jobs["locks after the cut"])
