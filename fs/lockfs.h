@@ -155,9 +155,11 @@ struct lockfs_cron_run {
 #define LOCKFS_IOC_BEGIN_CRON_RUN _IOW('L', 13, struct lockfs_cron_run)
 
 /* Records how this handle's run ended. The argument is an exit status from 0 to 255, or
- * LOCKFS_END_SIGNAL ORed with a signal number. The request does not wait for the cluster, but a
- * subsequent unlock of the handle returns only after both are committed. If the claim ends without
- * this request, the run is recorded with the reason why the claim ended. */
+ * LOCKFS_END_SIGNAL ORed with a signal number. The request does not wait for the cluster. A
+ * subsequent unlock of the handle waits until both are committed, unless the node has no quorum. To
+ * tell the two cases apart, repeat the request after the unlock: it fails with ETIMEDOUT while the
+ * unlock is not committed, and otherwise with ENODATA. If the claim ends without this request, the
+ * run is recorded with the reason why the claim ended. */
 #define LOCKFS_IOC_END_RUN _IOW('L', 9, __u32)
 
 #define LOCKFS_END_SIGNAL   0x100

@@ -39,7 +39,7 @@ def start(node, line):
 @t.without_fencing("the job has to end in the last second of its lease, when it would be paused")
 def success_in_doubt(cluster, node):
     """The job exits in the last second of its lease, before it would get SIGTERM. The node is cut off, so the unlock
-    completes only because the lock is lost."""
+    succeeds without its commit."""
     job = start(node, "%s/lockfs run --once-per day --attempts 1 /locks/doubt -c "
                       "'mkdir begun; until [ -e end ]; do sleep 0.02; done'" % t.BUILD)
     t.wait_until(lambda: os.path.exists(t.base() + "/begun"))

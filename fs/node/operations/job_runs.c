@@ -76,8 +76,11 @@ int operations__end_run(struct requests *requests, const struct node_request *re
     int error = operations__take_structure(requests, request, &how, sizeof how, &handle);
     if (error)
         return error;
-    if (how & ~known || !handle->run.token)
-        return how & ~known ? -EINVAL : -ENODATA;
+    if (how & ~known)
+        return -EINVAL;
+    /* An unlock can succeed before its commit. `lockfs run` asks here whether that has happened. */
+    if (!handle->run.token)
+        return handle->flock.unlocks_pending ? -ETIMEDOUT : -ENODATA;
     struct run_outcome outcome = {.end = RUN_LOCK_LOST, .stop_ms = requests->step->wall_ms};
     if (!(how & LOCKFS_END_LOST)) {
         outcome.end = how & LOCKFS_END_SIGNAL ? RUN_SIGNALLED : RUN_EXITED;
