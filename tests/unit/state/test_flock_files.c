@@ -268,9 +268,11 @@ static void test_recreated_as_lockfile(void)
         .type = COMMAND_FILE_UNDO,
         .undo = {root.fixture->incarnations[2], table_fixture_seq(root.fixture, 2)}});
     tap_ok(!root_find("f.lock"), "an O_EXCL is undone although a predecessor is locked");
-    root_create("f.lock");
-    tap_ok(!root_break("f.lock") && is_held(root_create("f.lock")),
-           "a held lock outlasts an undo and a break");
+    const int64_t broken = root_create("f.lock");
+    tap_ok(!root_break("f.lock") && root_find("f.lock") == broken && is_held(broken),
+           "a held lock outlasts an undo and a break, which keeps the name");
+    root_unlink("f.lock");
+    tap_ok(is_held(root_create("f.lock")), "the lock passes to the next lockfile of that name");
     root_expire(2, UINT32_MAX - 1);
     root.node = 1;
     root_close(1);
