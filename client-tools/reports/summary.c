@@ -73,14 +73,11 @@ static void say_nodes(struct summary *summary, const char *mount)
         say(summary, SUMMARY_NODES, "unknown");
 }
 
-static void say_held(struct summary *summary, const char *mount, int holders)
+static void say_held(struct summary *summary, const char *metrics, int holders)
 {
-    char *metrics = NULL;
-    double stranded = 0;
+    const double stranded =
+        holders > 0 ? metric_value(metrics, "lockfs_lockfiles_of_down_nodes", 0) : 0;
 
-    if (holders > 0 && control_file_read(mount, "metrics", &metrics) == 0)
-        stranded = metric_value(metrics, "lockfs_lockfiles_of_down_nodes", 0);
-    free(metrics);
     if (stranded > 0)
         say(summary, SUMMARY_HELD,
             "%d; lockfiles whose node is down, and which may stay: %.0f (see lockfs ls)", holders,
@@ -94,15 +91,12 @@ static void say_held(struct summary *summary, const char *mount, int holders)
         say(summary, SUMMARY_HELD, "unknown");
 }
 
-static void say_waiting(struct summary *summary, const char *mount,
+static void say_waiting(struct summary *summary, const char *metrics,
                         const struct node_status *status)
 {
-    char *metrics = NULL;
-    double longest_s = 0;
+    const double longest_s =
+        status->waiters > 0 ? metric_value(metrics, "lockfs_longest_wait_seconds", 0) : 0;
 
-    if (status->waiters > 0 && control_file_read(mount, "metrics", &metrics) == 0)
-        longest_s = metric_value(metrics, "lockfs_longest_wait_seconds", 0);
-    free(metrics);
     if (longest_s >= 1)
         say(summary, SUMMARY_WAITING, "%lld, the longest for %s", (long long)status->waiters,
             display_seconds((uint64_t)longest_s).text);
@@ -137,6 +131,7 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
 {
     struct node_status status;
     char *later;
+    char *metrics = NULL;
 
     node_status_parse(*status_text, &status);
     const bool may_ask = status.state != NODE_STALLED && !is_placeholder(status.state);
@@ -151,7 +146,10 @@ void summary_read(const char *mount, char **status_text, struct summary *ret_sum
     }
     say_locking(ret_summary, &status);
     say_nodes(ret_summary, mount);
-    say_held(ret_summary, mount, holders);
-    say_waiting(ret_summary, mount, &status);
+    const bool has_metrics =
+        (holders > 0 || status.waiters > 0) && control_file_read(mount, "metrics", &metrics) == 0;
+    say_held(ret_summary, has_metrics ? metrics : "", holders);
+    say_waiting(ret_summary, has_metrics ? metrics : "", &status);
+    free(metrics);
     say_jobs(ret_summary, mount, &status);
 }
