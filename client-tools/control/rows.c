@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,18 @@
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
+
+/* The optional words without a value. Each sets a bool in struct row, and is also its JSON key. */
+static const struct {
+    const char *word;
+    size_t offset;
+} flags[] = {
+    {"unfenced", offsetof(struct row, unfenced)}, {"lost", offsetof(struct row, lost)},
+    {"stays", offsetof(struct row, stays)},       {"stranded", offsetof(struct row, stranded)},
+    {"deadlock", offsetof(struct row, deadlock)}, {"standby", offsetof(struct row, standby)},
+    {"down", offsetof(struct row, down)},         {"expired", offsetof(struct row, expired)},
+    {"ended", offsetof(struct row, ended)},
+};
 
 /* Whether the row names another hard link to the lock path's file. `own` caches the status of that
  * file; an st_nlink of 0 means that it has not been read yet. */
@@ -119,15 +132,9 @@ static void take_word(struct row *row, char *word)
     const char *key = strsep(&word, "=");
 
     if (word == NULL) {
-        row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
-        row->standby = row->standby || strcmp(key, "standby") == 0;
-        row->down = row->down || strcmp(key, "down") == 0;
-        row->expired = row->expired || strcmp(key, "expired") == 0;
-        row->ended = row->ended || strcmp(key, "ended") == 0;
-        row->unfenced = row->unfenced || strcmp(key, "unfenced") == 0;
-        row->lost = row->lost || strcmp(key, "lost") == 0;
-        row->stays = row->stays || strcmp(key, "stays") == 0;
-        row->stranded = row->stranded || strcmp(key, "stranded") == 0;
+        for (size_t i = 0; i < sizeof flags / sizeof *flags; i++)
+            if (strcmp(key, flags[i].word) == 0)
+                *(bool *)((char *)row + flags[i].offset) = true;
         return;
     }
     field_make_readable(word);
@@ -519,24 +526,9 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
                 json_number_or_string(json, column_names[column], field);
         }
         print_names_json(json, row);
-        if (row->unfenced)
-            json_literal(json, "unfenced", "true");
-        if (row->lost)
-            json_literal(json, "lost", "true");
-        if (row->stays)
-            json_literal(json, "stays", "true");
-        if (row->stranded)
-            json_literal(json, "stranded", "true");
-        if (row->deadlock)
-            json_literal(json, "deadlock", "true");
-        if (row->standby)
-            json_literal(json, "standby", "true");
-        if (row->down)
-            json_literal(json, "down", "true");
-        if (row->expired)
-            json_literal(json, "expired", "true");
-        if (row->ended)
-            json_literal(json, "ended", "true");
+        for (size_t j = 0; j < sizeof flags / sizeof *flags; j++)
+            if (*(const bool *)((const char *)row + flags[j].offset))
+                json_literal(json, flags[j].word, "true");
         if (row->forecast != NULL)
             print_forecast_json(json, row->forecast);
         if (row->openers != NULL) {
