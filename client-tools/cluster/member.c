@@ -719,30 +719,41 @@ static int print_rekeyed(const struct options *options, const char *answer)
     return finish_output();
 }
 
-/* Lists what a member holds: the lockfiles that would stay, or else all the rest. Returns how many
- * there are. It prints nothing unless `prints` is set. */
-static uint64_t name_claims(const struct options *options, const struct lock_list *list,
-                            const char *name, bool stays, bool prints)
+/* Counts the lockfiles of a member that would stay if it were down. */
+static uint64_t count_staying(const struct lock_list *list, const char *name)
 {
     uint64_t count = 0;
 
     for (size_t i = 0; i < list->count; i++) {
+        const struct rows *holders = &list->locks[i].holders;
+        for (size_t j = 0; j < holders->count; j++)
+            count += holders->rows[j].stays && strcmp(holders->rows[j].node, name) == 0;
+    }
+    return count;
+}
+
+/* Lists what a member holds: the lockfiles that would stay, or else all the rest. */
+static void name_claims(const struct options *options, const struct lock_list *list,
+                        const char *name, bool stays)
+{
+    int named = 0;
+
+    for (size_t i = 0; i < list->count; i++) {
         const struct listed_lock *lock = &list->locks[i];
-        for (size_t j = 0; j < lock->holders.count; j++) {
+        for (size_t j = 0; j < lock->holders.count && named < CLAIMS_NAMED; j++) {
             const struct row *row = &lock->holders.rows[j];
             char words[ROWS_WORDS_BYTES];
             struct text holder = {words, sizeof words, 0};
-            if (strcmp(row->node, name) != 0 || row->stays != stays || ++count > CLAIMS_NAMED ||
-                !prints)
+            if (strcmp(row->node, name) != 0 || row->stays != stays)
                 continue;
             row_describe(row, &holder);
             row_describe_reason(row, &holder);
             fprintf(stderr, "    %s%s/%s, held by %.*s\n", options->mount,
                     strcmp(lock->path, "/") == 0 ? "" : lock->path, row->file, (int)holder.len,
                     words);
+            named++;
         }
     }
-    return count;
 }
 
 /* Says what the removal of a member waits for. `held` includes the lockfiles that it does not. */
@@ -751,12 +762,12 @@ static void name_awaited(const struct options *options, const char *name, uint64
     struct lock_list list;
 
     lock_list_read(options->mount, NULL, &list);
-    const uint64_t staying = name_claims(options, &list, name, true, false);
+    const uint64_t staying = count_staying(&list, name);
     if (held > staying) {
         print_message("%s accepts no new claims, and leaves once it holds none (--force does not "
                       "wait). It holds %" PRIu64 ":",
                       name, held - staying);
-        name_claims(options, &list, name, false, true);
+        name_claims(options, &list, name, false);
     }
     lock_list_free(&list);
 }
@@ -766,9 +777,9 @@ static void warn_of_lockfiles(const struct options *options, const char *name)
     struct lock_list list;
 
     lock_list_read(options->mount, NULL, &list);
-    if (name_claims(options, &list, name, true, false) > 0) {
+    if (count_staying(&list, name) > 0) {
         print_message("the removal of %s frees these lockfiles, even if their work goes on:", name);
-        name_claims(options, &list, name, true, true);
+        name_claims(options, &list, name, true);
     }
     lock_list_free(&list);
 }
