@@ -507,8 +507,8 @@ static bool is_own_claim_on_own_file(const struct requests *requests,
 
 /* Whether the caller may break a claim. Root, the daemon's user and the owner of a directory may
  * ask for any claim in it, though the lock table refuses those of another user to all but root.
- * LOCKFS_IOC_DEAD, which declares a node dead, can give a lock
- * two holders, so it is limited to users who may change the cluster's membership. */
+ * LOCKFS_IOC_DEAD, which declares a node dead, can give a lock two holders, so it is limited to
+ * users who may change the cluster's membership. */
 static bool may_force(const struct requests *requests, const struct node_request *request,
                       const struct lock_view *lock)
 {

@@ -78,7 +78,7 @@ int operations__end_run(struct requests *requests, const struct node_request *re
         return error;
     if (how & ~known)
         return -EINVAL;
-    /* An unlock can succeed before its commit. `lockfs run` asks here whether that has happened. */
+    /* `lockfs run` asks here whether its unlock has been answered but is not yet committed. */
     if (!handle->run.token)
         return handle->flock.unlocks_pending ? -ETIMEDOUT : -ENODATA;
     struct run_outcome outcome = {.end = RUN_LOCK_LOST, .stop_ms = requests->step->wall_ms};
